@@ -33,6 +33,9 @@ const addTarball = `${pnpm} add --ignore-scripts --config.node-linker=hoisted ..
 const addTarballStrictly = `${addTarball} --strict-peer-dependencies`;
 const typescript7 = 'typescript@7.1.2';
 
+/** The libSQL driver, which needs no compiler, has no release 6.6.17. MikroORM 6 wants all its packages in one version. */
+const withOlderLibsql = { MIKRO_ORM_ALLOW_VERSION_MISMATCH: '1' };
+
 const startRabbitmq = () => startBroker(RabbitmqServer);
 const startNats = () => startBroker(NatsServer);
 
@@ -88,6 +91,7 @@ const scenarios = [
     install: 'npm install ../mikro-orm-jobs.tgz',
     types: ['tsconfig.json', 'tsconfig.commonjs.json'],
     runs: ['npm start', 'npm test', 'npm run command-line', 'npm run kafka-missing'],
+    env: withOlderLibsql,
   },
   {
     name: 'tarball with Kafka, from CommonJS',
@@ -96,6 +100,7 @@ const scenarios = [
     install: `${addTarballStrictly} && ln -s "${root}/node_modules/@confluentinc" node_modules`,
     servers: { KAFKA_BROKERS: startKafkaWithOrders },
     runs: ['npm run kafka-round-trip'],
+    env: withOlderLibsql,
   },
   {
     name: 'tarball with Next.js',
@@ -112,6 +117,7 @@ const scenarios = [
     install: `cp ${version}/* . && ${addTarballStrictly}`,
     types: ['tsconfig.json'],
     runs: ['npm start'],
+    env: withOlderLibsql,
   })),
   {
     name: 'tarball with TypeScript 7 and MikroORM 7',
@@ -130,13 +136,17 @@ const scenarios = [
     types: ['tsconfig.json'],
     runs: ['node compiled/check.js'],
   },
-  // The lowest version of each supported minor. The driver of 7.0.0 names MikroORM 6 as its peer by mistake.
-  ...['6.6.0', '7.0.0', '7.1.0'].map(version => ({
-    name: `tarball with the oldest MikroORM, ${version}`,
-    application: 'oldest',
-    install: `${addTarball} @mikro-orm/core@${version} @mikro-orm/postgresql@${version}`,
-    runs: ['npm test'],
-    env: { ORM_VERSION: version },
+  ...[
+    { refused: 'MikroORM 6.6.0', core: '6.6.0', driver: '6.6.0', isVariant: true },
+    { refused: 'MikroORM 6.6.16', core: '6.6.16', driver: '6.6.16' },
+    { refused: 'MikroORM 7.2.5', core: '7.2.5', driver: '7.2.5' },
+    { refused: 'Kysely', core: '7.2.16', driver: '7.2.5' },
+  ].map(({ refused, core, driver, isVariant }) => ({
+    name: `tarball with an outdated ${refused}`,
+    isVariant,
+    application: 'outdated',
+    install: `${addTarball} @mikro-orm/core@${core} @mikro-orm/postgresql@${driver}`,
+    runs: [`node check.js ${refused}`],
   })),
   {
     name: 'example with Nest',
@@ -168,6 +178,7 @@ const scenarios = [
     application: '.',
     install: 'npm install --omit=dev --workspaces ../mikro-orm-jobs.tgz',
     runs: ['npm start --workspaces'],
+    env: withOlderLibsql,
   },
   {
     name: 'clone beside the application',

@@ -16,13 +16,6 @@ export function installMikroOrm(version) {
       }),
     );
   }
-
-  // Both installations of MikroORM 6 use the same `sqlite3`, which may have to be compiled.
-  const binary = 'node_modules/sqlite3/build/Release/node_sqlite3.node';
-  if (version === '6.6.0' && !fs.existsSync(path.join(folder, binary))) {
-    installMikroOrm('6');
-    fs.cpSync(path.join(folderOf('6'), binary), path.join(folder, binary));
-  }
 }
 
 function folderOf(version) {

@@ -13,7 +13,6 @@ const inJest = args => runProgram(jest, args);
 const inJestWithEachMajor = args => runWithEachMajor(() => [jest, ...args]);
 const suites = {
   ...Object.fromEntries(Object.keys(jestSuites).map(name => [name, inJest])),
-  oldest: inJestWithEachMajor,
   mysql: inJestWithEachMajor,
   browser: args => {
     const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [

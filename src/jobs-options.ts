@@ -45,7 +45,7 @@ export interface JobsOptions<Em extends EntityManager> {
    */
   readonly notifications?: boolean | { readonly connectionString: string };
   /**
-   * Whether the most frequent statements are prepared on each connection. Requires MikroORM 7.2 or later, or 6 with
+   * Whether the most frequent statements are prepared on each connection. Requires MikroORM 7, or 6 with
    * PostgreSQL, and an ORM without a custom connection or `onQuery` hook. `true` also prepares them through a pooler,
    * which must support prepared statements (PgBouncer with `max_prepared_statements`).
    * @default true, unless a pooler is detected

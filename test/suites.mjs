@@ -104,17 +104,6 @@ const aboveTheDriver = filesAt(
   'features/steps/(branch-tenants|deployments|random-handlers|shared/entities)',
 );
 
-/** The transaction, handler and step tests that run with MikroORM 6.6.0 and 7.0.0. */
-const oldest = filesAt(
-  'adapter/(handler-context|nested-rollback|optimistic-locks|patches|transaction-boundary|transaction-patterns)',
-  'adapter/staging/(accepted-transactions|concurrent-rollbacks|parallel-savepoints|stage-and-flush)',
-  'adapter/staging/(notify-with-commit|staged-events|unhandled-rejections|with-the-transaction)',
-  'executor/(aborted-transactions|transactional)',
-  'features/steps/(branch-tenants|replay|shared/entities|shared/rollbacks-and-pages|transactions)',
-  'features/steps/isolated/',
-  'unit-of-work/(batches|request-context|savepoints|subscribers)',
-);
-
 /** By MikroORM's major. The two servers share a dialect, so most files run on one of them. */
 const onMysql = {
   7: {
@@ -224,7 +213,7 @@ export const everything = {
   testPathIgnorePatterns: ['/node_modules/', '<rootDir>/test/hosts/'],
 };
 
-/** `npm test` runs `oldest` and `mysql` once for each major. */
+/** `npm test` runs `mysql` once for each major. */
 const major = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
 /** For suites whose files wait more than they compute. */
 const maxWorkers = 3;
@@ -252,14 +241,6 @@ export const suites = {
     repeated: split,
   },
   'v6-all': { mikroOrm: '6', maxWorkers, files: on('sqlite,postgresql', ofMikroOrm) },
-  oldest: {
-    mikroOrm: major === 6 ? '6.6.0' : '7.0.0',
-    files: {
-      sqlite: oldest,
-      postgresql: without(oldest, filesAt('adapter/handler-context', 'features/steps/(replay|shared/entities)')),
-    },
-    repeated: split,
-  },
   mysql: {
     ...(major === 6 && { mikroOrm: '6', maxWorkers }),
     drivers: 'mysql,mariadb',

@@ -31,7 +31,6 @@ jobs:
       - run: .ci/run
       # The check leaves these out to save time.
       - run: npm test -- --suite v6-all
-      - run: npm test -- --suite oldest
       - run: npm test -- --suite mysql-v6
       - run: npm run check -- hosts
       - run: npm test -- --suite servers rabbitmq-cluster kafka-cluster typescript-7

@@ -31,7 +31,7 @@ import {
 
 type Work = (em: EntityManager, members: number[]) => Promise<unknown>;
 
-/** Only the newest MikroORM under test compares the versions in its UPDATE. */
+/** Only MikroORM 7 compares the versions in its UPDATE. */
 const ormChecksUpdates = !process.env.TEST_COMPAT;
 const sell = defineJob<{ n: number }>()({ name: 'sell' });
 const sale = defineMessage<number>()({ name: 'sold', key: null });

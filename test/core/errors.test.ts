@@ -66,6 +66,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.EntitiesNotRegisteredError(['DurableJob']), 'ENTITIES_NOT_REGISTERED', /DurableJob: add `\.\.\.jobEntities` .* to `entities`/],
   [new coreErrors.SchemaMissingError({ cause }), 'SCHEMA_MISSING', /npx mikro-orm migration:create.*migration:up/],
   [new coreErrors.UnsupportedDriverError('MsSqlDriver'), 'UNSUPPORTED_DRIVER', /PostgreSQL, MySQL, MariaDB and SQLite .* not MsSqlDriver/],
+  [new coreErrors.UnsupportedVersionError('MikroORM', '7.1.0', '^7.2.16', 'Upgrade it.'), 'UNSUPPORTED_VERSION', /requires MikroORM \^7\.2\.16, but found 7\.1\.0\. Upgrade it/],
   [new coreErrors.UnsupportedDatabaseError('autocommit', '`autocommit = 0`', 'Set it to 1.'), 'UNSUPPORTED_DATABASE', /support `autocommit = 0`. Set it to 1/],
   [new coreErrors.ExecutorStalledError({ cause }), 'EXECUTOR_STALLED', /runUntilIdle\(\)` stopped.* for a minute/],
   [new coreErrors.ConnectionTimeoutError('submit()', { cause }), 'CONNECTION_TIMEOUT', /submit\(\) timed out waiting for a connection.*`stage\(\)`.* can be retried/],

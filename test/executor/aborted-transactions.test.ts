@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
 import { PermanentError } from '../../src/core/basics/handler-errors.ts';
-import { forEachDriver, isMikroOrm70, mikroOrmMajor } from '../support/orm.ts';
+import { forEachDriver, mikroOrmMajor } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aborted, latch, type Latch } from './support/latch.ts';
 import { Note } from './support/note.entity.ts';
@@ -75,8 +75,8 @@ forEachDriver(driver => {
 });
 
 forEachDriver(driver => {
-  // MikroORM 6 and 7.0 let a statement end by itself; those of SQLite can't be interrupted.
-  if (driver !== 'postgresql' || mikroOrmMajor === 6 || isMikroOrm70) {
+  // MikroORM 6 lets a statement end by itself; those of SQLite can't be interrupted.
+  if (driver !== 'postgresql' || mikroOrmMajor === 6) {
     return;
   }
 

@@ -35,9 +35,6 @@ export const drivers = (process.env.DRIVERS ?? 'sqlite,postgresql').split(',') a
 /** The major under test: 6 when started by `npm test -- --suite v6`. */
 export const mikroOrmMajor = process.env.MIKRO_ORM_MAJOR === '6' ? 6 : 7;
 
-/** MikroORM 7.0 can't cancel statements, and every `new Jobs()` on PostgreSQL warns of that. */
-export const isMikroOrm70 = process.env.TEST_COMPAT === 'mikro-orm-7.0.0';
-
 export function isMysql(driver: Driver): driver is MysqlFlavor {
   return driver === 'mysql' || driver === 'mariadb';
 }

@@ -26,7 +26,7 @@ export class Application {
   }
 
   get events(): unknown[] {
-    return this.logged.map(({ event }) => event).filter(event => event !== 'orm_outdated');
+    return this.logged.map(({ event }) => event);
   }
 
   jobs(options: Partial<JobsOptions<Em>> = {}): Jobs<Em> {

@@ -3,7 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { RequestContext, type TransactionEventArgs } from '@mikro-orm/core';
 import { defineJob, Jobs, PermanentError, type ExecutorOptions, type UnitOfWorkOptions } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
-import { forEachDriver, isMikroOrm70, mikroOrmMajor } from '../support/orm.ts';
+import { forEachDriver, mikroOrmMajor } from '../support/orm.ts';
 import { fail, plainJob, useApplication, workflow, type Application } from './application.ts';
 import { aMessage, Payment, receiptOf, stored, type Em } from './world.ts';
 
@@ -406,7 +406,7 @@ forEachDriver(driver => {
         ]);
       });
 
-      if (mikroOrmMajor === 7 && !isMikroOrm70) {
+      if (mikroOrmMajor === 7) {
         test('a burst obeys row-level security', async () => {
           const role = `${shop.orm.config.get('dbName')}_tenant`;
           await shop.sql(`

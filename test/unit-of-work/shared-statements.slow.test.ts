@@ -7,7 +7,7 @@ import { MessageContractError } from '../../src/core/messages/message.ts';
 import { Jobs } from '../../src/jobs.ts';
 import type { Unit } from '../../src/unit-of-work/unit.ts';
 import { untilBlocked } from '../support/lock-waits.ts';
-import { dropOrm, forEachDriver, isMikroOrm70, isMysql, mikroOrmMajor } from '../support/orm.ts';
+import { dropOrm, forEachDriver, isMysql, mikroOrmMajor } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import {
   aMessage,
@@ -286,7 +286,7 @@ forEachDriver(driver => {
       expect(await execute('select distinct inserted_by from durable_inbox_message')).toHaveLength(3);
     });
 
-    if (mikroOrmMajor === 7 && !isMikroOrm70) {
+    if (mikroOrmMajor === 7) {
       test('or of submitted jobs is not formed if a hook gives each connection the tenant of its caller', async () => {
         const tenant = new AsyncLocalStorage<string>();
         await open({

@@ -15,7 +15,7 @@ import { onConnection } from './raw-queries.ts';
 type Compiler = Pick<SqliteDatabase, 'prepare'>;
 
 /**
- * Caches compiled better-sqlite3 statements on MikroORM 7.2 and later, because SQLite takes longer to compile them than
+ * Caches compiled better-sqlite3 statements on MikroORM 7, because SQLite takes longer to compile them than
  * to execute them.
  */
 export class SqlitePreparedStatements implements PreparedStatements {

@@ -18,7 +18,7 @@ interface SendBatch extends Pick<RunBatch, 'buildsOnConnection'> {
 /**
  * Sends two or more statements to PostgreSQL in one message, and returns the rows of the last. The
  * server runs them in one transaction and commits it without waiting for the client, also behind a connection pooler.
- * Null if the driver can't return the rows: before MikroORM 7.2, and with an application-supplied Kysely.
+ * Null if the driver can't return the rows, as with an application-supplied Kysely.
  */
 export async function batchSenderOf(em: EntityManager, prepared: PreparedStatements | null): Promise<SendBatch | null> {
   if (ormConnectionOf(em).getClient === undefined) {

@@ -1,6 +1,6 @@
 // The parts of the SQLite drivers that the library uses. All are public.
 
-/** The single connection of better-sqlite3 or libsql, which MikroORM exposes from 7.2 on. */
+/** The single connection of better-sqlite3 or libsql, which MikroORM 7 exposes. */
 export interface SqliteDatabase extends SqliteState {
   exec(sql: string): unknown;
   prepare(sql: string): CompiledStatement;

@@ -9,6 +9,7 @@ import {
 } from '@mikro-orm/core';
 import { compareTexts } from '../../core/basics/text.ts';
 import { beforeBatchCallback } from '../../core/contracts/batch-transaction.ts';
+import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { syntaxOf } from '../sql/syntax-of.ts';
 import { tableNameOf } from '../sql/tables.ts';
@@ -35,19 +36,18 @@ const missingIndex = 1176;
 
 /** By entity and table name, because an entity can have a table in each tenant's schema. */
 const knownTables = new WeakMap<EntityMetadata, Map<string, Locking>>();
-let isOrmSafe: boolean | undefined;
 
 /**
  * Makes optimistic locking hold if a batch handler's callback runs in this transaction, even with a single member.
  *
- * Before 7.2.5, MikroORM checks the `version` and `concurrencyCheck` properties of several rows with an unlocked SELECT,
+ * MikroORM 6 checks the `version` and `concurrencyCheck` properties of several rows with an unlocked SELECT,
  * so its UPDATE misses a change that commits between the two. With the rows locked first, that check is sufficient,
  * because the library's transactions are READ COMMITTED.
  *
  * @param em the transaction's, which has its own event manager. Its forks and savepoints are covered too
  */
 export function enforceOptimisticLocksInBatch(em: EntityManager): void {
-  if ((isOrmSafe ??= ormChecksUpdates())) return;
+  if (ormConnectionOf(em).getKnex === undefined) return;
 
   // An ordinary handler may call several batch handlers.
   let isSubscribed = false;
@@ -63,12 +63,6 @@ function subscribe(em: EntityManager): void {
 
   const versioned = [...em.getMetadata()].filter(meta => meta.versionProperty || meta.concurrencyCheckKeys.size > 0);
   if (versioned.length > 0) em.getEventManager().registerSubscriber(new RowLocker(versioned));
-}
-
-/** False for an unknown version, which a bundled MikroORM 6 can report. */
-function ormChecksUpdates(): boolean {
-  const [major = 0, minor = 0, patch = 0] = Utils.getORMVersion().split(/\D/).map(Number);
-  return (major - 7 || minor - 2 || patch - 5) >= 0;
 }
 
 /**

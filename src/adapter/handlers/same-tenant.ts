@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { isDeepStrictEqual } from 'node:util';
 import { filtersOf } from '../patches/tenant-selections.ts';
 
-/** MikroORM 7.2 added the session context. */
+/** Only MikroORM 7 has a session context. */
 type Fork = EntityManager & { getSessionContext?(): unknown };
 
 const declaredFilters = new WeakMap<object, readonly string[]>();

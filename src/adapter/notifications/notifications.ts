@@ -71,9 +71,8 @@ function localHintsOf(em: EntityManager): LocalHints {
 }
 
 /**
- * Sends fire-and-forget statements directly on the application's `pg` pool. Kysely (seen with 0.29.6) never releases a
- * connection that was still connecting when `orm.close()` was called, so the close would hang. A statement that fails
- * because the pool is closing is dropped silently.
+ * Sends fire-and-forget statements directly on the application's `pg` pool. Nothing awaits them, so they can race with
+ * `orm.close()`, and one that fails because the pool is closing is dropped silently.
  *
  * @param otherwise the fallback if the driver exposes no pool (MikroORM 6, an application-supplied Kysely)
  */

@@ -33,8 +33,8 @@ export async function mayDependOnCaller(em: EntityManager): Promise<boolean> {
 
   const pool = await driverPoolOf(em);
   if (pool === undefined) {
-    // Before MikroORM 7.2, only the pool of `pg` can be reached, by the library or by the application.
-    return sqlDialectOf(em).hasNotifications;
+    // A pool that can't be inspected may be wrapped.
+    return !sqlDialectOf(em).hasOneWriter;
   }
 
   return (

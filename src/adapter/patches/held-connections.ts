@@ -15,7 +15,7 @@ const patched = new WeakSet<OrmConnection>();
 
 /**
  * The streams and `em.begin()` transactions of one handler. A suspended handler never reaches the `finally` that would
- * end them. MikroORM 7.0 to 7.2 has no event for streams, so each connection's `stream` is wrapped.
+ * end them. MikroORM 7 (seen up to 7.2.16) has no event for streams, so each connection's `stream` is wrapped.
  */
 export class HeldConnections implements EventSubscriber {
   readonly #streams = new Set<Stream>();

@@ -109,7 +109,7 @@ function copyOf(value: unknown): unknown {
  * The filters that `addFilter()` has given to this very EntityManager, as records by name. Empty if they can't be read.
  * No filter's condition runs.
  *
- * Upstream: MikroORM 6 keeps them in a plain field. In 7.0 to 7.2 the field is private, but `applyFilters()` passes it to
+ * Upstream: MikroORM 6 keeps them in a plain field. In 7 the field is private, but `applyFilters()` passes it to
  * a helper synchronously, which is replaced for that one call.
  */
 export function filtersOf(em: EntityManager): object[] {

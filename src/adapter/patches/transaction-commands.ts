@@ -100,7 +100,6 @@ function interceptKysely(record: TransactionRecord): void {
     wrap('rollbackToSavepoint', sendRollbackToSavepoint);
   } else {
     wrap('commit', sendCommit);
-    wrap('rollback', sendRollback);
   }
 }
 
@@ -133,7 +132,6 @@ function sendRelease(record: TransactionRecord, send: Send, name: string): Promi
   return inTurn(record, async () => {
     // If a callback calls `em.rollback()` and returns, MikroORM still releases its savepoint, which is empty by then.
     assertNotLate(record, isOwn && record.isRollbackRequested ? record.parent : record);
-    record.hasBegunCommit ||= isOwn;
     const result = await send();
     if (isOwn) record.shared.savepointLog?.release(name);
 
@@ -157,9 +155,6 @@ function sendRollbackToSavepoint(record: TransactionRecord, send: Send, name: st
 
 function sendCommit(record: TransactionRecord, send: Send): Promise<unknown> {
   const { aroundCommit } = record.shared;
-  // A fixed Kysely refuses late statements itself, with its own error.
-  record.hasBegunCommit = record.refusesLateStatements;
-
   return aroundCommit === undefined ? send() : aroundCommit(send);
 }
 
@@ -168,20 +163,18 @@ async function sendRollback(record: TransactionRecord, send: Send): Promise<unkn
     return send();
   }
 
-  const { transaction, parent, root } = record;
+  const { transaction, parent } = record;
   record.hasBegunRollback = true;
   // Kysely's rollback bypasses the queue, and could overtake a statement that has passed its check.
   await (transaction as KyselyTransaction).getExecutor().provideConnection(async () => {});
 
   // The connection's next transaction may have a savepoint of the same name.
-  const isGone = parent !== undefined && (parent.isRolledBack || root.hasBegunCommit);
-  return isGone ? transaction : send();
+  return parent?.isRolledBack ? transaction : send();
 }
 
 /**
- * Makes a transaction or savepoint reject further statements. Before Kysely 0.29.7, an abandoned handler that resumes
- * could use a connection that the pool has since given to other code. On every version, its commit would seem to
- * succeed.
+ * Makes a transaction or savepoint reject further statements with `reason`. The commit of an abandoned handler that
+ * resumes would otherwise seem to succeed.
  */
 export function disconnect(transaction: KyselyTransaction, reason: unknown): void {
   const fail = () => {
@@ -198,21 +191,12 @@ export function disconnect(transaction: KyselyTransaction, reason: unknown): voi
 
 /** @param within the transaction or savepoint whose rollback makes the command late */
 function assertNotLate(record: TransactionRecord, within = record): void {
-  if (record.refusesLateStatements) {
-    assertNotRolledBack(within);
-    assertNotCommitted(record);
-  }
+  if (record.refusesLateStatements) assertNotRolledBack(within);
 }
 
 export function assertNotRolledBack(record: TransactionRecord): void {
   if (record.isRolledBack) {
     throw rolledBackError();
-  }
-}
-
-export function assertNotCommitted(record: TransactionRecord): void {
-  if (record.root.hasBegunCommit) {
-    throw new TransactionEndedError('The statement was not executed. Await every nested `transactional()` call.');
   }
 }
 

@@ -235,7 +235,7 @@ function closeSocket(client: PooledClient, error: Error): void {
 
 const inTransaction = new WeakMap<PgClient, boolean>();
 
-/** `pg` 8.20 and older keep no transaction status. */
+/** `pg` 8.20, which MikroORM 6 pins, keeps no transaction status. */
 function followTransactions(client: PgClient): void {
   if (!inTransaction.has(client)) {
     inTransaction.set(client, false);

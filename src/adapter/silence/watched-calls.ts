@@ -4,8 +4,8 @@ import { SilenceWatch } from './silence-watch.ts';
 const pending = { awaits: 'answer', holder: 'library', read: 0, sent: 0, isOpaque: true } as const;
 
 /**
- * Warns of the library's calls that don't end, where the pool can't be reached: with the application's own Kysely, and
- * on MySQL with MikroORM 7.0 and 7.1. Each call stands for a connection whose traffic is hidden.
+ * Warns of the library's calls that don't end, where the pool can't be reached, as with the application's own Kysely.
+ * Each call stands for a connection whose traffic is hidden.
  */
 export class WatchedCalls {
   readonly #calls = new Set<object>();

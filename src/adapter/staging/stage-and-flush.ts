@@ -46,7 +46,7 @@ export function stageAndFlush<T>(
   }
 }
 
-/** A fork's `disableTransactions`, as MikroORM 7.2 and 6 expose it. In 7.0, the option doesn't affect a flush. */
+/** A fork's `disableTransactions`, as MikroORM 7 and 6 expose it. */
 interface TransactionSwitch {
   isTransactionDisabled?(): boolean;
   readonly disableTransactions?: boolean;

@@ -39,7 +39,6 @@ import { runningSeriesOf } from './flush-series.ts';
 
 /** The transaction in which an EntityManager is opening a savepoint. */
 const parents = new WeakMap<EntityManager, TransactionRecord>();
-const subscribed = new WeakSet<object>();
 
 /** Called by `new Jobs()`. From then on, this file applies to every transaction of the ORM. */
 export function observeTransactions(em: EntityManager, { mayEndTransaction }: SqlDialect): void {
@@ -62,12 +61,7 @@ export function observeTransactions(em: EntityManager, { mayEndTransaction }: Sq
 
 /** Subscribes to this EntityManager's event manager, which may have been created before the first `Jobs`. */
 export function subscribe(em: EntityManager): void {
-  // MikroORM 6.6.0 adds a subscriber again for each call.
-  const events = em.getEventManager();
-  if (!subscribed.has(events)) {
-    subscribed.add(events);
-    events.registerSubscriber(subscriber);
-  }
+  em.getEventManager().registerSubscriber(subscriber);
 }
 
 /**
@@ -84,7 +78,7 @@ class TransactionSubscriber implements EventSubscriber {
     return event.transaction ? beforeSavepoint(event.em, recordIn(event)) : beforeBegin(event.em);
   }
 
-  afterTransactionStart(event: TransactionEventArgs): Promise<void> {
+  afterTransactionStart(event: TransactionEventArgs): Promise<void> | void {
     const record = recordIn(event);
     return record.isSavepoint ? afterSavepoint(event.em, record) : afterBegin(record);
   }
@@ -119,9 +113,9 @@ function beforeBegin(em: EntityManager): void {
   followHandlerOrphans(em);
 }
 
-/** Keeps statements from escaping a later rollback, which Kysely before 0.29.7 and the `sqlite3` driver would allow. */
-function afterBegin(record: TransactionRecord): Promise<void> {
-  return isKnexTransaction(record.transaction) ? orderStatements(record.transaction) : refuseAfterRollback(record);
+/** Keeps statements from escaping a later rollback, which MikroORM 6's `sqlite3` driver would allow. */
+function afterBegin({ transaction }: TransactionRecord): Promise<void> | void {
+  if (isKnexTransaction(transaction)) return orderStatements(transaction);
 }
 
 /** From the first savepoint on, savepoint commands take turns with the library's calls, and both are logged for the commit. */
@@ -226,8 +220,6 @@ async function beforeCommit(em: EntityManager, record: TransactionRecord): Promi
 /**
  * The application's commit waits for this, because it may close the ORM next. Nothing here throws. If the process dies
  * first, its events are lost, but polling finds the jobs and messages, and maintenance does the rest of step 3.
- *
- * The lists are emptied, because MikroORM 6.6.0 calls a subscriber twice if a fork has both inherited and registered it.
  */
 async function afterCommit(em: EntityManager, record: TransactionRecord): Promise<void> {
   const { shared } = record;

@@ -41,15 +41,13 @@ export class TransactionRecord {
   isRollbackRequested = false;
   /** The driver has begun to roll it back. Recorded where the driver's own state doesn't tell. */
   hasBegunRollback = false;
-  /** The driver has begun to commit or release it. Used only with `refusesLateStatements`. */
-  hasBegunCommit = false;
   /** An outermost transaction has passed the library's checks while it was open, or has `committed`. */
   commitState: 'checked' | 'committed' | undefined;
   /** The library has begun to write the outcome of a job, step or unit of work, so the commit is next. */
   hasOutcome = false;
   /** `interceptCommands` has replaced its methods. */
   isIntercepted = false;
-  /** The library refuses statements after its end, because this version of Kysely would send them. */
+  /** A savepoint in which the library refuses statements after its rollback, because Kysely would send them. */
   refusesLateStatements = false;
   /** MySQL and MariaDB. Read it with `guardOf`, because a savepoint may have only that of its root. */
   mysqlGuard: MysqlTransactionGuard | undefined;

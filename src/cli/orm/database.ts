@@ -78,8 +78,7 @@ function isThisMachine(host: string, ownHost: string): boolean {
 }
 
 /**
- * Borrows a `pg` client from the pool. Returns null if the driver exposes none: MikroORM 7.0 and 7.1, or a custom
- * dialect.
+ * Borrows a `pg` client from the pool. Returns null if the driver exposes none, as with a custom dialect.
  */
 export async function withClient<T>(orm: MikroORM, work: (client: PgClient) => Promise<T>): Promise<T | null> {
   const knex = knexClientOf<PgClient>(orm.em);

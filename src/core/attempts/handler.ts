@@ -71,8 +71,8 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * transaction. Call this method once per attempt, as the handler's last step. The isolation level is READ COMMITTED.
    *
    * If the job is cancelled, times out or is lost (this attempt no longer owns it) meanwhile, everything is rolled
-   * back. MikroORM 7.1 or later cancels the running statement, and Kysely prints a line about that. With earlier
-   * versions, on SQLite and through a pooler, `work` runs to completion first. When the executor stops, `work` may
+   * back. MikroORM 7 cancels the running statement, and Kysely prints a line about that. With
+   * MikroORM 6, on SQLite and through a pooler, `work` runs to completion first. When the executor stops, `work` may
    * still finish within `abortGrace`.
    *
    * @throws the signal's reason if the job was cancelled, timed out or lost; the writes of `work` are rolled back

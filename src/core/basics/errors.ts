@@ -275,6 +275,24 @@ export class UnsupportedDriverError extends JobsError {
   }
 }
 
+/** A package or a broker is older than the library supports. */
+export class UnsupportedVersionError extends JobsError {
+  readonly code = 'UNSUPPORTED_VERSION';
+  /** What has to be upgraded, such as `MikroORM`. */
+  readonly component: string;
+  /** Its version, or a range if it doesn't report one. */
+  readonly found: string;
+  readonly required: string;
+
+  /** @param remedy whole sentences */
+  constructor(component: string, found: string, required: string, remedy: string) {
+    super(`mikro-orm-jobs requires ${component} ${required}, but found ${found}. ${remedy}`);
+    this.component = component;
+    this.found = found;
+    this.required = required;
+  }
+}
+
 /** No connection became available within `connectionTimeout`. Nothing was written, so the call can be retried. */
 export class ConnectionTimeoutError extends JobsError {
   readonly code = 'CONNECTION_TIMEOUT';

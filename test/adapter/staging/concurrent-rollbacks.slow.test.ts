@@ -142,7 +142,7 @@ forEachDriver(driver => {
       expect(await orderIds(host)).toEqual(['outer']);
     });
 
-    // Entities load their relations through it. Kysely allows that with 0.29.6, and refuses it with 0.29.10.
+    // Entities load their relations through it.
     test("after the outer rollback, a savepoint's EntityManager reads as it does without the library", async () => {
       let inner!: Em;
       const lateRead = async (orm: TestOrm) => {

@@ -16,7 +16,6 @@ import {
   dbNameOf,
   drivers,
   dropOrm,
-  isMikroOrm70,
   mikroOrmMajor,
   openOrm,
   postgresUrl,
@@ -26,8 +25,6 @@ import { until } from '../../support/until.ts';
 
 const step = defineJob<object>()({ name: 'step' });
 const channel = `durable_job_${sha256('"public"."durable_job"').slice(0, 16)}`;
-/** `submit()` shares its round trip only where its insert is a prepared statement. */
-const preparesInserts = !isMikroOrm70;
 
 /**
  * The real queue and lock of NOTIFY are server-wide, and other tests share the server. So a function ahead of
@@ -82,7 +79,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
     await dropOrm(direct);
   });
 
-  describe.each(preparesInserts ? (['stage', 'submit'] as const) : (['stage'] as const))('%s()', call => {
+  describe.each(['stage', 'submit'] as const)('%s()', call => {
     test('sends one notification, in the same write as the commit', async () => {
       const app = await application();
 
@@ -272,7 +269,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
 
     await app.submit('a');
 
-    await until(() => app.notifications().length === (preparesInserts ? 2 : 1));
+    await until(() => app.notifications().length === 2);
   });
 
   test('a submit() that needs a transaction does not notify inside it', async () => {

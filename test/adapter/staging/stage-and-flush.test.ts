@@ -7,7 +7,7 @@ import { EventRecorder } from '../../executor/support/event-recorder.ts';
 import { latch } from '../../executor/support/latch.ts';
 import { Log } from '../../executor/support/log.ts';
 import { aSubmission, sendMail } from '../../support/builders.ts';
-import { forEachDriver, isMikroOrm70, mikroOrmMajor } from '../../support/orm.ts';
+import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
 import { idsIn, jobIds, orderIds, sentDuring, useHost } from './host.ts';
 import { anOrder, Order, orderSchema } from './order.ts';
 
@@ -189,9 +189,7 @@ forEachDriver(driver => {
       }
       expect(await codeOf(job('a'))).toBe('INVALID_OPTION');
       expect(await codeOf(finished.persist(anOrder('b')), job('b'))).toBe('TRANSACTION_REQUIRED');
-      if (!isMikroOrm70) {
-        expect(await codeOf(em.fork({ disableTransactions: true }), job('a'))).toBe('TRANSACTION_REQUIRED');
-      }
+      expect(await codeOf(em.fork({ disableTransactions: true }), job('a'))).toBe('TRANSACTION_REQUIRED');
       host.orm.config.set('implicitTransactions', false);
       expect(await codeOf(em, job('a'))).toBe('TRANSACTION_REQUIRED');
       await expect(host.jobs.stage(em, job('a'))).rejects.toThrow('jobs.stageAndFlush(em, …)');

@@ -1,5 +1,4 @@
 import type { LogFields, Logger } from '../../../src/core/basics/logger.ts';
-import { isMikroOrm70 } from '../../support/orm.ts';
 
 export interface LogEntry extends LogFields {
   readonly level: 'info' | 'warn' | 'error';
@@ -30,7 +29,6 @@ export class Log implements Logger {
   get troubles(): string[] {
     return this.entries
       .filter(({ level, event }) => level !== 'info' && event !== 'attempt_settled' && event !== 'attempt_recovered')
-      .filter(({ event }) => !(isMikroOrm70 && event === 'orm_outdated'))
       .map(({ event }) => event);
   }
 

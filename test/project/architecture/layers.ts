@@ -67,7 +67,7 @@ export const layers: readonly Layer[] = [
   folder(
     'adapter/patches',
     ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions', 'adapter/silence'],
-    ['@mikro-orm/core', 'node:async_hooks'],
+    ['@mikro-orm/core'],
   ),
   folder(
     'adapter/connection',
@@ -82,7 +82,7 @@ export const layers: readonly Layer[] = [
   folder('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
   folder(
     'adapter/handlers',
-    ['core', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection'],
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection'],
     ['@mikro-orm/core', 'node:util'],
   ),
   folder(

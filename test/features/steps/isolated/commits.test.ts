@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { UniqueConstraintViolationException, type EventSubscriber } from '@mikro-orm/core';
 import { StepError, StepFailedError } from '../../../../src/index.ts';
 import { untilBlocked } from '../../../support/lock-waits.ts';
-import { isMikroOrm70, mikroOrmMajor } from '../../../support/orm.ts';
+import { mikroOrmMajor } from '../../../support/orm.ts';
 import { until } from '../../../support/until.ts';
 import { fail } from '../flow.ts';
 import { Notice } from '../shop-model.ts';
@@ -147,7 +147,7 @@ forEachShop(world => {
     expect(counter.most).toBe(ids.length + 1);
   });
 
-  if (mikroOrmMajor === 6 || isMikroOrm70) return;
+  if (mikroOrmMajor === 6) return;
 
   test('a cancel interrupts both a transaction and a commit beside it that wait for a lock', async () => {
     const locker = world.orm.em.fork();
