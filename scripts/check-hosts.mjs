@@ -109,15 +109,22 @@ const scenarios = [
     runs: ['npm run build', 'npm test'],
     env: { NEXT_TELEMETRY_DISABLED: '1' },
   },
-  ...[10, 11, 12].map(version => ({
-    name: `tarball with Nest ${version}`,
-    isVariant: version !== 10, // the examples use the newest
+  ...[
+    {
+      name: 'tarball with Nest 11, MikroORM 6 and Jest',
+      folder: '11',
+      runs: ['npm start', 'npm test'],
+      env: withOlderLibsql,
+    },
+    { name: 'tarball with Nest 11 and MikroORM 7', folder: '11-mikro7', isVariant: true },
+    { name: 'tarball with Nest 12', folder: '12', isVariant: true }, // the examples use the newest
+  ].map(({ folder, ...scenario }) => ({
     application: 'nest',
     servers: { AMQP_URL: startRabbitmq },
-    install: `cp ${version}/* . && ${addTarballStrictly}`,
+    install: `cp ${folder}/* . && ${addTarballStrictly}`,
     types: ['tsconfig.json'],
     runs: ['npm start'],
-    env: withOlderLibsql,
+    ...scenario,
   })),
   {
     name: 'tarball with TypeScript 7 and MikroORM 7',
@@ -148,6 +155,12 @@ const scenarios = [
     install: `${addTarball} @mikro-orm/core@${core} @mikro-orm/postgresql@${driver}`,
     runs: [`node check.js ${refused}`],
   })),
+  {
+    name: 'tarball with an outdated NestJS',
+    application: 'outdated',
+    install: `${addTarball} @mikro-orm/core@6.6.17 @mikro-orm/postgresql@6.6.17 @nestjs/common@10.4.9 @nestjs/core@10.4.9`,
+    runs: ['node check.js NestJS'],
+  },
   {
     name: 'example with Nest',
     application: '../../examples/nestjs-shop',

@@ -1,4 +1,5 @@
 import { MikroORM } from '@mikro-orm/core';
+import * as common from '@nestjs/common';
 import {
   Module,
   type DynamicModule,
@@ -7,7 +8,7 @@ import {
   type OnModuleInit,
 } from '@nestjs/common';
 import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
-import { InvalidOptionError } from '../core/basics/errors.ts';
+import { InvalidOptionError, UnsupportedVersionError } from '../core/basics/errors.ts';
 import { Jobs } from '../jobs.ts';
 import { getJobsToken } from './decorators.ts';
 import { JobsHealth } from './jobs-health.ts';
@@ -31,8 +32,9 @@ export class JobsModule {
 
 /**
  * Nest calls startup hooks in order of each module's `distance` (its import depth from the root module), largest first.
- * Nest 10 uses the same order at shutdown, while Nest 11 and 12 reverse it. So there is one module at each end of the
- * order. Whichever starts last starts the runners, and whichever is destroyed first stops them.
+ * It reverses that order at shutdown. From 12.8 on, `hooksPriority` takes precedence, and moves a module from which a
+ * global one injects to the other end. So there is one module at each end of the order. Whichever starts last starts
+ * the runners, and whichever is destroyed first stops them.
  */
 class JobsStartModule {}
 
@@ -146,6 +148,7 @@ const healthProvider = { provide: JobsHealth, useFactory: (jobs: Jobs) => new Jo
 Module({})(JobsModule);
 
 function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsModuleAsyncOptions): DynamicModule {
+  assertNestSupported();
   const optionsToken = `${runnerToken(contextName)}Options`;
   const ormToken = contextName === undefined ? MikroORM : `${contextName}_MikroORM`; // same as `getMikroORMToken()`
   const createRunner = (orm: MikroORM, options: JobsModuleOptions, modules: ModulesContainer, lifecycle: Lifecycle) => {
@@ -172,6 +175,13 @@ function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsM
     ],
     exports: [getJobsToken(contextName), ...(contextName === undefined ? [JobsHealth] : [])],
   };
+}
+
+/** Nest exports no version, and a bundle has no `package.json`. `IntrinsicException` was added in 11.0. */
+function assertNestSupported(): void {
+  if (!('IntrinsicException' in common)) {
+    throw new UnsupportedVersionError('NestJS', '10 or earlier', '11 or 12', 'Upgrade the @nestjs packages.');
+  }
 }
 
 Module({

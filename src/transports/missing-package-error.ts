@@ -14,7 +14,7 @@ export class MissingPackageError extends JobsError {
   }
 }
 
-/** For an installed package that lacks a feature. The optional peers have no version range, so npm doesn't reject it. */
+/** For an installed package that lacks a feature. Some package managers only warn of a peer dependency's range. */
 export function outdatedPackageError(packageName: string, minVersion: string, feature: string): MissingPackageError {
   const error = new MissingPackageError(packageName);
   const message = `mikro-orm-jobs needs ${packageName} ${minVersion} or later for ${feature}. Upgrade that package.`;

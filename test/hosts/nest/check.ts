@@ -57,7 +57,7 @@ async function checkStart(): Promise<void> {
 async function checkOrder(place: Place, throwing?: string): Promise<void> {
   const app = await open(place, throwing);
   const closed = await app.close().catch((error: Error) => error);
-  await app.get(MikroORM).close(); // an error before that leaves it open in Nest 10 and 11
+  await app.get(MikroORM).close(); // an error before that leaves it open in Nest 11
 
   const from = happened.indexOf('executor_started');
   const to = happened.indexOf('executor_stopped');

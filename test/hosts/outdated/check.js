@@ -42,6 +42,13 @@ const checks = {
     assert.deepEqual(await admin.em.execute('select id from durable_job'), []);
     await admin.close();
   },
+
+  async NestJS() {
+    const { JobsModule } = await import('mikro-orm-jobs/nestjs');
+
+    assert.throws(() => JobsModule.forRoot(), refusal);
+    assert.throws(() => JobsModule.forRootAsync({ useFactory: () => ({}) }), refusal);
+  },
 };
 
 await checks[component]();

@@ -218,23 +218,14 @@ describe.each(cases)('$title', ({ rule, broken, said }) => {
   });
 });
 
-// npm enforces a bound even if the application never imports the adapter, so the adapters detect features instead.
-// It may also resolve an optional peer with a range to its newest release. That of `@mikro-orm/migrations` requires the
+// npm may resolve an optional peer with a range to its newest release. That of `@mikro-orm/migrations` requires the
 // newest MikroORM, which would fail the install beside an older one.
-test('every optional peer dependency but @mikro-orm/migrations accepts any version', () => {
+test('every optional peer dependency but @mikro-orm/migrations has a version range', () => {
   const optional = Object.keys(manifest.peerDependenciesMeta ?? {});
 
-  expect(Object.fromEntries(optional.map(name => [name, manifest.peerDependencies?.[name]]))).toStrictEqual({
-    '@confluentinc/kafka-javascript': '*',
-    '@mikro-orm/migrations': undefined,
-    '@nats-io/jetstream': '*',
-    '@nats-io/transport-node': '*',
-    '@nestjs/common': '*',
-    '@nestjs/core': '*',
-    '@opentelemetry/api': '*',
-    amqplib: '*',
-    bullmq: '*',
-  });
+  expect(optional.filter(name => !manifest.peerDependencies?.[name]?.startsWith('^'))).toEqual([
+    '@mikro-orm/migrations',
+  ]);
 });
 
 test('a layer imports only layers that are listed above it, so none import each other', () => {

@@ -2,8 +2,8 @@
 import type { Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 
-export { CreateRequestContext, EnsureRequestContext, Transactional } from '@mikro-orm/decorators/legacy';
+export { CreateRequestContext, EnsureRequestContext, Transactional } from '@mikro-orm/core';
 
-export const startsWithoutDatabase = true;
+export const startsWithoutDatabase = false;
 
 export const createApplication = (module: Type) => NestFactory.create(module, { logger: ['error'] });
