@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        postgresql: [13, 15, 17, 18]
+        postgresql: [14, 15, 17, 18]
     # As root on Debian, .ci/run installs MariaDB, NATS, Redis, Java and the browser. `--init` reaps the children of killed processes.
     container:
       image: node:26-bookworm

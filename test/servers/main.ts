@@ -44,7 +44,7 @@ const droppedPackets: Run = {
 const onV6 = (run: Run): Run => ({ ...run, tests: ['--suite', 'v6', ...run.tests] });
 
 const runs: Record<string, Run> = {
-  'postgresql-13': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=13') },
+  'postgresql-14': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=14') },
   'postgresql-18': { driver: 'postgresql', tests: ofPostgresql, install: conda('postgresql=18') },
   'mysql-8.0': {
     driver: 'mysql',

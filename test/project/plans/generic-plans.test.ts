@@ -110,10 +110,10 @@ for (const { database } of databases.filter(({ driver }) => driver === 'postgres
       await store.settle(failing.map(attempt => ended(attempt, 'failed')));
     }
 
-    /** The calls are sequential, so the pool gives all of them one connection. PostgreSQL 13 lacks the counters. */
+    /** The calls are sequential, so the pool gives all of them one connection. */
     async function replanned(): Promise<string[]> {
-      const statements = await orm.em.execute<Array<{ statement: string; custom: string | null }>>(
-        `select statement, to_json(p) ->> 'custom_plans' as custom from pg_prepared_statements p`,
+      const statements = await orm.em.execute<Array<{ statement: string; custom: string }>>(
+        `select statement, custom_plans as custom from pg_prepared_statements`,
       );
       expect(statements).not.toEqual([]);
 

@@ -131,8 +131,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         await store.claim(aClaim({ definitions: definitions(2), limit: 10, ...request }));
       }
 
-      // PostgreSQL 13 lacks the column.
-      const customPlans = `select max((to_json(p) ->> 'custom_plans')::integer) as custom from pg_prepared_statements p`;
+      const customPlans = `select max(custom_plans) as custom from pg_prepared_statements`;
       const plans = await orm.em.fork().execute(customPlans, [], 'all');
       expect(Number(plans[0]!.custom)).toBeLessThanOrEqual(5);
       expect(readings.filter(({ isCompiled }) => isCompiled)).toEqual([]);
