@@ -10,14 +10,13 @@ import { resolveRabbitmqOptions } from '../../src/transports/rabbitmq/options.ts
 import { Log } from '../executor/support/log.ts';
 import { aMessage } from '../relay/world.ts';
 import { spawnNode } from '../support/child.ts';
-import { describeWith, testIf } from '../support/describe-with.ts';
+import { describeWith } from '../support/describe-with.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { LoadBalancer } from './support/load-balancer.ts';
-import { ordersConsumerTags, RabbitmqServer } from './support/rabbitmq-server.ts';
+import { RabbitmqServer } from './support/rabbitmq-server.ts';
 
 const programs = RabbitmqServer.find();
-const ordersTags = programs !== null && RabbitmqServer.isAtLeast(programs, ordersConsumerTags);
 const singleActive = { 'x-single-active-consumer': true };
 
 /** Ids such as `b:7`, whose key is the part before the colon. */
@@ -135,8 +134,6 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
   });
 
   describe.each(['classic', 'quorum'])('of a %s queue', type => {
-    const testWithSeveralTags = testIf(type === 'classic' || ordersTags);
-
     test('handles each key in order across retries, behind more failing messages than its prefetch', async () => {
       await declare(type);
       const ids = keyed(150);
@@ -178,7 +175,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       expect(problems()).toEqual([]);
     });
 
-    testWithSeveralTags('leaves its waiting messages in order at a graceful restart', async () => {
+    test('leaves its waiting messages in order at a graceful restart', async () => {
       await declare(type);
       const ids = keyed(400);
       await publish([...ids, 'last']);
@@ -191,7 +188,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       expect(byKey(handled)).toEqual(byKey(ids));
     });
 
-    testWithSeveralTags('leaves its waiting messages in order when it is killed', async () => {
+    test('leaves its waiting messages in order when it is killed', async () => {
       await declare(type);
       const ids = [...keyed(400), 'last'];
       await publish(ids);

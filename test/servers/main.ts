@@ -56,6 +56,11 @@ const runs: Record<string, Run> = {
   'mariadb-newest': { driver: 'mariadb', tests: ofMysql, install: debianUnstablePrograms },
   'nats-newest': { driver: 'sqlite,postgresql', tests: ['test/brokers/nats'], install: debianUnstablePrograms },
   'rabbitmq-newest': { driver: 'sqlite,postgresql', tests: ['test/brokers/rabbitmq'], install: debianUnstablePrograms },
+  'rabbitmq-outdated': {
+    driver: 'sqlite',
+    tests: ['test/servers/outdated-rabbitmq.test.ts'],
+    install: conda('rabbitmq-server=3.10.8'),
+  },
   'rabbitmq-cluster': {
     driver: 'postgresql',
     tests: ['test/brokers/chain.test.ts'],

@@ -5,6 +5,7 @@ import type { Message } from '../../core/messages/message.ts';
 import type { DeadLetter, Envelope, KeyLocking } from '../../unit-of-work/broker-call.ts';
 import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import { snapshotOf } from '../../unit-of-work/dead-letter-format.ts';
+import { mayReturnKey } from '../key-option.ts';
 import type { DeliveryHandle, Source, StreamPlace } from '../source.ts';
 import { DeadLetterKeeper, type KeeperParts, type Unreadable } from './dead-letter-keeper.ts';
 import type { Received } from './held-message.ts';
@@ -207,12 +208,7 @@ function mayHaveOldKey(replay: Envelope, keyOption: ((delivery: never) => string
   if (keyOption === undefined) return replay.key === null ? !!replay.hasUnorderedKey : !!replay.isKeyExplicit;
   if (replay.key !== null && replay.isKeyExplicit !== false) return false;
 
-  try {
-    // `() => null` keeps no order. A function without a parameter needs no delivery.
-    return keyOption.length > 0 || (keyOption(undefined as never) ?? null) !== null;
-  } catch {
-    return true;
-  }
+  return mayReturnKey(keyOption);
 }
 
 /** Without a `place` in a log, equal bodies share one entry. */

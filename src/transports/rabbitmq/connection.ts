@@ -8,6 +8,8 @@ import type { ResolvedRabbitmqOptions } from './options.ts';
 /** A channel on a connection of its own. */
 export interface OpenChannel extends Connection {
   readonly channel: Channel;
+  /** What the server has announced. Other brokers that speak AMQP 0-9-1 have another `product`. */
+  readonly server: { readonly product?: string; readonly version?: string };
 }
 
 type Connecting = Pick<ResolvedRabbitmqOptions, 'url' | 'socket'>;
@@ -28,8 +30,9 @@ export function openConsuming<T>(
     const channel = await client.createChannel();
     // A channel that the server closes emits its error. One that ends with the connection has the connection's reason.
     const failed = new Promise<Error>(resolve => channel.on('error', resolve));
+    const server = client.connection.serverProperties;
 
-    return subscribe({ ...connection, channel, closed: Promise.race([failed, connection.closed]) });
+    return subscribe({ ...connection, channel, server, closed: Promise.race([failed, connection.closed]) });
   });
 }
 

@@ -15,12 +15,6 @@ interface NodeSettings {
   readonly config: readonly string[];
 }
 
-/**
- * From this version on, a quorum queue returns the messages of a closed channel in the order in which its consumer tags
- * were opened. A consumer has several tags when more messages wait than its `prefetch`, unless it is a single active one.
- */
-export const ordersConsumerTags = '4.1.1';
-
 /** A RabbitMQ on a free port, with its data in a temporary folder. */
 export class RabbitmqServer {
   readonly url: string;
@@ -74,17 +68,6 @@ export class RabbitmqServer {
 
     // Debian's script in `/usr/sbin` switches to the user `rabbitmq`, who can't read the temporary folder.
     return folder === '/usr/sbin' && fs.existsSync(debian) ? debian : folder;
-  }
-
-  /**
-   * Whether the programs have this version or a later one. An unknown layout counts as recent, so that its tests run.
-   * It reads the installation, because `rabbitmqctl version` leaves an epmd running on every interface.
-   */
-  static isAtLeast(programs: string, version: string): boolean {
-    const plugins = path.join(fs.realpathSync(path.join(programs, 'rabbitmq-server')), '../../plugins');
-    const core = (fs.existsSync(plugins) ? fs.readdirSync(plugins) : []).find(name => /^rabbit-\d/.test(name));
-
-    return core === undefined || core.localeCompare(`rabbit-${version}`, 'en', { numeric: true }) >= 0;
   }
 
   /** @param config lines of `rabbitmq.conf` */

@@ -167,7 +167,12 @@ export const layers: readonly Layer[] = [
   file('transports/missing-package-error.ts', ['core'], []),
   file('transports/lazy-connection.ts', [], []),
   file('transports/source.ts', ['core', 'unit-of-work', 'transports/lazy-connection.ts'], []),
-  folder('transports/held', ['core', 'unit-of-work', 'transports/source.ts'], ['node:buffer']),
+  file('transports/key-option.ts', [], []),
+  folder(
+    'transports/held',
+    ['core', 'unit-of-work', 'transports/source.ts', 'transports/key-option.ts'],
+    ['node:buffer'],
+  ),
   file(
     'transports/consumer.ts',
     ['core', 'unit-of-work', 'transports/message-handler.ts', 'transports/source.ts', 'transports/held'],
@@ -178,7 +183,11 @@ export const layers: readonly Layer[] = [
     ['core', 'transports/message-handler.ts', 'transports/consumer.ts'],
     ['type @mikro-orm/core'],
   ),
-  folder('transports/rabbitmq', ['core', ...ofBrokers], ['type @mikro-orm/core', 'amqplib', 'node:querystring']),
+  folder(
+    'transports/rabbitmq',
+    ['core', ...ofBrokers, 'transports/key-option.ts'],
+    ['type @mikro-orm/core', 'amqplib', 'node:querystring'],
+  ),
   folder(
     'transports/nats',
     ['core', ...ofBrokers],
