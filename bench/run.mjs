@@ -1,5 +1,5 @@
 // Installs the peers, builds the library, then runs a benchmark: by default the comparison with other job queues.
-//   npm run bench [-- [claim-growth|compare|dashboard|dead-letters|kafka|profile|relay|sizing|steady|step-modes|telemetry] <its arguments>…]
+//   npm run bench [-- [claim-growth|compare|dashboard|dead-letters|kafka|profile|relay|sizing|steady|step-cost|telemetry] <its arguments>…]
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -17,7 +17,7 @@ const names = [
   'relay',
   'sizing',
   'steady',
-  'step-modes',
+  'step-cost',
   'telemetry',
 ];
 const [program, args] = programOf(Object.fromEntries(names.map(name => [name, `bench/${name}.mjs`])), 'bench/main.mjs');

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
-import { defineJob, defineWorkflow, Jobs } from '../../src/index.ts';
+import { defineWorkflow, Jobs } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { aSubmission } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -9,7 +9,7 @@ import { anOrder } from './staging/order.ts';
 
 type Work = (em: EntityManager) => Promise<undefined>;
 
-const shared = defineJob()({ name: 'shared', steps: ['step'], retry: false });
+const shared = defineWorkflow()({ name: 'shared', steps: ['step'], retry: false });
 const workflow = defineWorkflow()({ name: 'workflow', steps: ['step'], retry: false });
 const message = (id: string) => ({ id, name: 'placed', version: '1', content: '{}' });
 

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { TransactionPropagation, type EntityManager } from '@mikro-orm/core';
 import type * as Decorators from '@mikro-orm/decorators/legacy';
-import { defineJob, Jobs } from '../../src/index.ts';
+import { defineWorkflow, Jobs } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { forEachDriver, mikroOrmMajor } from '../support/orm.ts';
 import { gate } from '../unit-of-work/world.ts';
@@ -13,7 +13,7 @@ type Work = (em: EntityManager) => Promise<undefined>;
 const { CreateRequestContext, EnsureRequestContext } = (await import(
   mikroOrmMajor === 6 ? '@mikro-orm/core' : '@mikro-orm/decorators/legacy'
 )) as typeof Decorators;
-const flow = defineJob()({ name: 'flow', steps: ['step'], retry: false });
+const flow = defineWorkflow()({ name: 'flow', steps: ['step'], retry: false });
 
 function serviceWith(decorator: MethodDecorator, em: EntityManager) {
   class Billing {
@@ -121,9 +121,9 @@ forEachDriver(driver => {
   }
 
   test.each([
-    ['@CreateRequestContext() around steps is reported once', CreateRequestContext, 1],
-    ['@EnsureRequestContext() around steps is not reported', EnsureRequestContext, 0],
-  ])('%s', async (_, decorator, count) => {
+    ['@CreateRequestContext()', CreateRequestContext],
+    ['@EnsureRequestContext()', EnsureRequestContext],
+  ])('%s around steps is not reported', async (_, decorator) => {
     const handler = jobs.handler(flow, async job => {
       const value = async () => {
         await job.step('step:1', () => {});
@@ -133,10 +133,9 @@ forEachDriver(driver => {
       await service.handle();
     });
     await jobs.submit(flow.create({}));
-    await testJobs(jobs).drain({ handlers: [handler] });
 
-    const fields = { scope: '', id: expect.any(String), attempt: 1, step: 'step:1' };
-    expect(logged).toEqual(Array(count).fill({ event: warning.event, message: warning.message, ...fields }));
+    expect(await testJobs(jobs).drain({ handlers: [handler] })).toEqual({ succeeded: 1, failed: 0 });
+    expect(logged).toEqual([]);
   });
 
   test("it is not reported in a plain step, in the application's transaction, or after the commit", async () => {

@@ -230,7 +230,7 @@ forEachDriver(driver => {
     expect(warnings).toEqual([]);
   });
 
-  test.each([{}, { timeout: '1h' }, { steps: ['unused'] }] as const)(
+  test.each([{}, { timeout: '1h' }] as const)(
     'the warning names the job, and the flush still writes (%j)',
     async options => {
       await run(handlerOf({ inside: add(10) }), defineJob<object>()({ name: 'deposit', ...options }) as never);

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
-import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
+import { defineJob, defineWorkflow, jobEntities, Jobs } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { createOrm, dbNameOf, dropOrm, mikroOrmMajor, openOrm, type OrmOptions, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
@@ -75,7 +75,7 @@ test('stage() takes the write lock before it reads the jobs of an ordered key', 
 
 test('signal() takes the write lock before it reads the job', async () => {
   const jobs = await open();
-  const review = defineJob()({ name: 'review', signals: { approved: true } });
+  const review = defineWorkflow()({ name: 'review', signals: { approved: true } });
   const outside = other.em.fork();
 
   await orm.em.fork().transactional(async em => {

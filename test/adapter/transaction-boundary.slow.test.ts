@@ -31,8 +31,7 @@ interface Expected {
   readonly logged?: string[];
 }
 
-const shared = defineJob<null>()({ name: 'shared', steps: ['a'], retry: false });
-const isolated = defineWorkflow<null>()({ name: 'isolated', steps: ['a'], retry: false });
+const workflow = defineWorkflow<null>()({ name: 'workflow', steps: ['a'], retry: false });
 const plain = defineJob<null>()({ name: 'plain', retry: false });
 const next = defineJob<number>()({ name: 'next' });
 
@@ -40,15 +39,13 @@ const methods = {
   'job.transactional()': (job, work) => job.transactional(work),
   'a transactional step': (job, work) => job.transactionalStep('a', work),
   'a page': (job, work) => job.iterate('a', 0, work),
-} satisfies Record<string, (job: JobOf<typeof shared, Em>, work: Work) => Promise<unknown>>;
+} satisfies Record<string, (job: JobOf<typeof workflow, Em>, work: Work) => Promise<unknown>>;
 
 const callers: Array<[string, Kind, Caller]> = [
   ...inJob(plain, 'job.transactional()'),
-  ...[shared, isolated].flatMap(definition => [
-    ...inJob(definition, 'job.transactional()'),
-    ...inJob(definition, 'a transactional step'),
-    ...inJob(definition, 'a page'),
-  ]),
+  ...inJob(workflow, 'job.transactional()'),
+  ...inJob(workflow, 'a transactional step'),
+  ...inJob(workflow, 'a page'),
   ['execute()', 'unit', ({ jobs }, work) => jobs.unitOfWork.execute(({ em }) => work(em)).catch(error => error)],
   [
     'consume()',
@@ -224,7 +221,7 @@ forEachDatabase(
 );
 
 function inJob(given: { readonly name: string }, method: keyof typeof methods): typeof callers {
-  const definition = given as typeof shared;
+  const definition = given as typeof workflow;
   const drain = async ({ jobs }: StepWorld, work: Work, em?: Em) => {
     const handlers = [jobs.handler(definition, async job => void (await methods[method](job, work)))];
     await (em ? jobs.stage(em, definition.create(null)) : jobs.submit(definition.create(null)));

@@ -2,7 +2,7 @@ import { createHook } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
-import { defineJob } from '../../src/core/job/define-job.ts';
+import { defineJob, defineWorkflow } from '../../src/core/job/define-job.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
@@ -235,7 +235,7 @@ forEachDriver(driver => {
 
     test('without insert on jobs, only an executor with `onCancel` fails to start', () => {
       return withRole('insert on durable_job', async jobs => {
-        const saga = defineJob()({ name: 'saga', steps: [], onCancel: defineJob()({ name: 'undo' }) });
+        const saga = defineWorkflow()({ name: 'saga', steps: [], onCancel: defineJob()({ name: 'undo' }) });
 
         expect(await startAll(jobs)).toMatchObject({ executor: 'started' });
         await expect(jobs.executor({ handlers: [jobs.handler(saga, () => {})] }).start()).rejects.toThrow(

@@ -10,7 +10,7 @@ import { until } from '../support/until.ts';
 import { decorate, openShop, Payment } from './shop.ts';
 
 const shop = openShop();
-const fulfil = defineJob<null, unknown>()({
+const fulfil = defineWorkflow<null, unknown>()({
   name: 'order.fulfil',
   result: true,
   retry: false,

@@ -5,6 +5,7 @@ import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import * as conventions from '@opentelemetry/semantic-conventions/incubating';
 import {
   defineJob,
+  defineWorkflow,
   Jobs,
   PermanentError,
   ResultInvalidError,
@@ -182,7 +183,7 @@ forEachDriver(driver => {
   });
 
   test('a step has a span when it runs, without its suffix or value', async () => {
-    const order = defineJob<null>()({ name: 'order', steps: ['charge', 'lines', 'book'], retry: { base: 1, jitter: 0 } });
+    const order = defineWorkflow<null>()({ name: 'order', steps: ['charge', 'lines', 'book'], retry: { base: 1, jitter: 0 } });
     await jobs.submit(order.create(null));
     await run([jobs.handler(order, async job => {
       await job.step('charge:secret', () => jobs.submit(receipt.create(secret)).then(() => secret));
@@ -201,7 +202,7 @@ forEachDriver(driver => {
   }); // prettier-ignore
 
   test("a step that has failed permanently is reported without its cause's message", async () => {
-    const order = defineJob<null>()({ name: 'order', steps: ['book'] });
+    const order = defineWorkflow<null>()({ name: 'order', steps: ['book'] });
     await jobs.submit(order.create(null));
     await run([jobs.handler(order, async job => {
       await job.step('book', () => Promise.reject(NotFoundError.findOneFailed('Card', secret)), { maxAttempts: 1 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob, defineWorkflow, PermanentError, StepFailedError } from '../../src/index.ts';
+import { defineWorkflow, PermanentError, StepFailedError } from '../../src/index.ts';
 import { testJobs, type DrainOptions } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Note } from '../executor/support/note.entity.ts';
@@ -9,16 +9,13 @@ import { forEachStore, type Em } from '../features/steps/support.ts';
 const succeeded = { succeeded: 1, failed: 0 };
 
 forEachStore(world => {
-  describe.each([
-    ['defineWorkflow', defineWorkflow],
-    ['defineJob', defineJob],
-  ] as const)('a replayed drain of %s()', (mode, define) => {
+  describe('a replayed drain', () => {
     let runs = 0;
 
     /** Submits the job `j`, and returns a function that drains it. Members with a negative payload fail. */
     async function given(handle: (job: Flow) => unknown, options: object = {}) {
       const { name, steps, signals } = flow;
-      const definition = (define as typeof defineJob)<null>()({ name, steps, signals, ...options });
+      const definition = defineWorkflow<null>()({ name, steps, signals, ...options });
       const handlers = [
         world.jobs.handler(definition, async job => void (runs++, await handle(job))),
         world.jobs.handler(member, job => (job.payload < 0 ? fail(new PermanentError('no')) : undefined)),
@@ -158,23 +155,7 @@ forEachStore(world => {
       });
     }
 
-    if (world.driver !== null && mode === 'defineJob') {
-      test('does not repeat a step whose checkpoint waits for a flush', async () => {
-        let calls = 0;
-        const drain = await given(async job => {
-          let note: Note | undefined;
-          await job.step('a', () => void (calls++, (note = job.em.create(Note, { id: 'n' } as Note))));
-          if (note) note.text = (await world.history('j')).join();
-          await job.transactionalStep('b', async () => {});
-        });
-
-        expect(await drain()).toEqual(succeeded);
-        expect({ calls, runs }).toEqual({ calls: 1, runs: 2 });
-        expect(await world.orm.em.fork().find(Note, {})).toMatchObject([{ text: '' }]);
-      });
-    }
-
-    if (world.driver === null && mode === 'defineWorkflow') {
+    if (world.driver === null) {
       test('ends although a step waits for another branch', async () => {
         const drain = await given(job => {
           const imported = latch();

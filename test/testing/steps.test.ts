@@ -1,12 +1,12 @@
 import { describe, expect, test } from '@jest/globals';
 import type { EntityManager as SqlEntityManager } from '@mikro-orm/postgresql';
-import { defineJob } from '../../src/index.ts';
+import { defineWorkflow } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { DrainLimitError, testJobs } from '../../src/testing/index.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { Entry, step, tables, useShop } from './shop.ts';
 
-const fulfil = defineJob<null>()({
+const fulfil = defineWorkflow<null>()({
   name: 'order.fulfil',
   steps: ['book', 'cool-off', 'lines', 'labels'],
   signals: { approved: true },

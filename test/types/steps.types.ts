@@ -3,6 +3,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { z } from 'zod';
 import {
   defineJob,
+  defineWorkflow,
   type AnyDefinition,
   type BatchCounts,
   type JobDefinition,
@@ -21,7 +22,7 @@ import { HandleJob } from '../../src/nestjs/index.ts';
 import { makeJobs, sendInvoice, sendInvoiceV1, type PgEntityManager } from './hosts.ts';
 import { expectType } from './same-type.ts';
 
-const fulfil = defineJob({
+const fulfil = defineWorkflow({
   name: 'order.fulfil',
   schema: z.object({ orderId: z.string() }),
   result: z.object({ failed: z.number() }),
@@ -29,10 +30,14 @@ const fulfil = defineJob({
   signals: { approved: z.object({ by: z.string(), level: z.number().default(1) }), poked: true },
   limit: { key: payload => payload.orderId, concurrency: 1 },
 });
-const withSchema = defineJob({ name: 'a', schema: z.null(), steps: ['one'] });
-const onlySignals = defineJob<null>()({ name: 'b', signals: { go: true } });
-const withResultSchema = defineJob<null>()({ name: 'c', result: z.number(), steps: ['one'] });
-const withResultType = defineJob.withDefaults({ queue: 'q' })<null, Date>()({ name: 'd', result: true, steps: [] });
+const withSchema = defineWorkflow({ name: 'a', schema: z.null(), steps: ['one'] });
+const onlySignals = defineWorkflow<null>()({ name: 'b', signals: { go: true } });
+const withResultSchema = defineWorkflow<null>()({ name: 'c', result: z.number(), steps: ['one'] });
+const withResultType = defineWorkflow.withDefaults({ queue: 'q' })<null, Date>()({
+  name: 'd',
+  result: true,
+  steps: [],
+});
 const timeout = { timeout: '1d' } as const;
 
 export function definitions(): void {
@@ -47,9 +52,9 @@ export function definitions(): void {
   expectType<JobDefinition<null, null>>()({} as ReturnType<ReturnType<typeof defineJob<null>>>);
   defineJob<null>()({ name: 'f', onFailure: withSchema });
   // @ts-expect-error a list of names
-  defineJob<null>()({ name: 'a', steps: 'one' });
+  defineWorkflow<null>()({ name: 'a', steps: 'one' });
   // @ts-expect-error a schema or `true`
-  defineJob<null>()({ name: 'a', signals: { go: false } });
+  defineWorkflow<null>()({ name: 'a', signals: { go: false } });
   // @ts-expect-error steps belong to one definition
   defineJob.withDefaults({ steps: ['one'] });
 }

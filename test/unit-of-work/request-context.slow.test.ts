@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
 import { RequestContext, type TransactionEventArgs } from '@mikro-orm/core';
-import { defineJob, Jobs, PermanentError, type ExecutorOptions, type UnitOfWorkOptions } from '../../src/index.ts';
+import { Jobs, PermanentError, type ExecutorOptions, type UnitOfWorkOptions } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { forEachDriver, mikroOrmMajor } from '../support/orm.ts';
 import { fail, plainJob, useApplication, workflow, type Application } from './application.ts';
@@ -305,7 +305,6 @@ forEachDriver(driver => {
       expect(await amounts()).toEqual(['x0 y0', 'x1 y1']);
     });
 
-    const shared = defineJob()({ name: 'shared', steps: ['step'], retry: false });
     const inFlushHook = async (em: Em) =>
       em.getEventManager().registerSubscriber({ afterFlush: chargeBoth }) as undefined;
     test.each<[string, (jobs: Jobs<Em>) => ExecutorOptions<Em>['handlers'][number]]>([
@@ -325,10 +324,9 @@ forEachDriver(driver => {
         'a unit in a step',
         jobs => jobs.handler(workflow, job => job.step('step', () => jobs.unitOfWork.execute(chargeBoth))),
       ],
-      ['a shared step', jobs => jobs.handler(shared, job => job.transactionalStep('step', chargeBoth))],
     ])("%s keeps the tenant that a job's middleware has selected", async (_, handlerOf) => {
       const jobs = jobsOfBoth(true);
-      await jobs.submit([plainJob, workflow, shared].map(each => each.create({}, { scope: 'x' })));
+      await jobs.submit([plainJob, workflow].map(each => each.create({}, { scope: 'x' })));
       const middleware: ExecutorOptions<Em>['middleware'] = [
         (job, next) => {
           selectInBoth(job.scope);

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { EntityManager as Em } from '@mikro-orm/core';
-import { defineJob, Job, SavepointConflictError } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, Job, SavepointConflictError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { Log } from '../../executor/support/log.ts';
 import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
@@ -11,8 +11,8 @@ import { anOrder, Order } from './order.ts';
 
 type Work = (em: Em) => Promise<unknown>;
 
-const mail = defineJob()({ name: 'mail', signals: { go: true } });
-const flow = defineJob()({ name: 'flow', steps: ['step'], retry: false });
+const mail = defineWorkflow()({ name: 'mail', signals: { go: true } });
+const flow = defineWorkflow()({ name: 'flow', steps: ['step'], retry: false });
 const declined = new Error('declined');
 const nothing = async () => {};
 

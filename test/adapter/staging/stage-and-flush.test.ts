@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { EntitySchema, RequestContext, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
+import { defineWorkflow, jobEntities, Jobs } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { EventRecorder } from '../../executor/support/event-recorder.ts';
 import { latch } from '../../executor/support/latch.ts';
@@ -374,7 +374,7 @@ forEachDriver(driver => {
 
   test.each(['committed', "in the test's transaction"])('it works in handlers and steps, drained %s', async where => {
     const { jobs } = host;
-    const flow = defineJob<object>()({ name: 'flow', steps: ['plain', 'atomic'] });
+    const flow = defineWorkflow<object>()({ name: 'flow', steps: ['plain', 'atomic'] });
     const handler = jobs.handler(flow, async running => {
       await running.step('plain', async () => void (await place(running.em, 'a')));
       await running.transactionalStep('atomic', async () => {
@@ -382,6 +382,7 @@ forEachDriver(driver => {
         if (running.attempt === 1) fail();
       });
       await place(running.em, 'c');
+      running.em.clear();
       await running.transactional(async em => void place(em, 'd'));
     });
     const kit = testJobs(jobs);

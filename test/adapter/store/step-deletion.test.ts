@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
 import type { PrunesOrphanedSteps, Redo } from '../../../src/core/contracts/step-store.ts';
-import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
+import { defineWorkflow, jobEntities, Jobs } from '../../../src/index.ts';
 import { Log } from '../../executor/support/log.ts';
 import { addAwaitedBatches } from '../../features/steps/batch-queue.ts';
 import { aSubmission, useJobs, type SubmissionGiven } from '../../support/builders.ts';
@@ -13,7 +13,7 @@ import { StatementLog } from './statement-log.ts';
 
 const finishedBefore = { succeeded: Number.MAX_SAFE_INTEGER, failed: null, cancelled: null, interrupted: null };
 const policy = { finishedBefore, executorsBefore: 0, limit: 10 };
-const withSteps = defineJob<object>()({ name: 'order.fulfil', steps: ['charge'] });
+const withSteps = defineWorkflow<object>()({ name: 'order.fulfil', steps: ['charge'] });
 const ofKept = { steps: ['kept/charge', 'kept/labels'], members: ['member of kept'] };
 
 forEachDriver(driver => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
-import { defineJob, Jobs } from '../../../src/index.ts';
+import { defineWorkflow, Jobs } from '../../../src/index.ts';
 import { aClaim, useJobs } from '../../support/builders.ts';
 import { forEachDriver, isMysql } from '../../support/orm.ts';
 import { openTransaction, storeInterruptedBy, untilBlocked } from './contention.ts';
@@ -8,7 +8,7 @@ import { anArmedJob, approval, armedSnooze, aStep, aWaitingJob, deadline, openWa
 import { aRunningJob, ended, rescheduled, stored, succeeded } from './given.ts';
 import { StatementLog } from './statement-log.ts';
 
-const approvable = defineJob<unknown>()({ name: 'mail.send', signals: { approved: true } });
+const approvable = defineWorkflow<unknown>()({ name: 'mail.send', signals: { approved: true } });
 const timedOut = { ...openWait, state: 'done' } as const;
 
 forEachDriver(driver => {

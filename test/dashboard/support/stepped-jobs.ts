@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import { defineJob, PermanentError, type JobOf, type Jobs } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError, type JobOf, type Jobs } from '../../../src/index.ts';
 
 export const owner = { scope: 'acme', id: 'order-1' };
 export const printLabel = defineJob<object>()({ name: 'label.print' });
-export const fulfil = defineJob<{ apiKey: string }>()({
+export const fulfil = defineWorkflow<{ apiKey: string }>()({
   name: 'order.fulfil',
   steps: ['charge', 'fetch-token', 'cool-off', 'lines', 'labels'],
   signals: { approved: z.boolean(), declined: true },

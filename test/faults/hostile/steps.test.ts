@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { defineJob, InvalidOptionError } from '../../../src/index.ts';
+import { defineWorkflow, InvalidOptionError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { forEachStore, openHost, type Host } from './host.ts';
 import { allStorableTexts, noTexts, unstorableTexts } from './texts.ts';
@@ -17,15 +17,15 @@ const valueOf = (index: number) =>
   texts.filter((_, n) => n % allNames.length === index).map(text => ({ [text]: text }));
 const expected = allNames.map((name, index) => [name, JSON.stringify(valueOf(index))]);
 
-const withSteps = defineJob<null>()({ name: 'steps', steps: names });
-const withSignals = defineJob<null>()({
+const withSteps = defineWorkflow<null>()({ name: 'steps', steps: names });
+const withSignals = defineWorkflow<null>()({
   name: 'signals',
   signals: Object.fromEntries(names.map(name => [name, true as const])),
 });
 
 test('every other value is refused as a listed name', () => {
   for (const name of [...noNames, ...suffixed]) {
-    expect(() => defineJob<null>()({ name: 'a', steps: [name] })).toThrow(InvalidOptionError);
+    expect(() => defineWorkflow<null>()({ name: 'a', steps: [name] })).toThrow(InvalidOptionError);
   }
 });
 
@@ -80,7 +80,7 @@ forEachStore(kind => {
 
   test('an invalid name, or one that every object inherits, is refused before any SQL', async () => {
     const { jobs, statements } = host;
-    const one = defineJob<null>()({ name: 'one', signals: { go: true } });
+    const one = defineWorkflow<null>()({ name: 'one', signals: { go: true } });
     const before = statements.length;
 
     for (const name of noNames.filter(each => !hasSuffix(each))) {

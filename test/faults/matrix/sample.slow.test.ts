@@ -16,8 +16,8 @@ test('a pruner that is killed spares the jobs that other features need', async (
   expect(await runMatrix(['pruner beside other features .*: SIGKILL$'])).toMatch(/^[1-4] passed, 0 failed/m);
 }, 300_000);
 
-test('isolated workflows keep the invariants under a kill and an outage', async () => {
-  const cells = ['isolated workflows on (sqlite: SIGKILL$|postgresql: database down for less)'];
+test('entity workflows keep the invariants under a kill and an outage', async () => {
+  const cells = ['entity workflows on (sqlite: SIGKILL$|postgresql: database down for less)'];
 
   expect(await runMatrix(cells)).toMatch(/^[12] passed, 0 failed/m);
 }, 900_000);

@@ -2,14 +2,14 @@ import { afterEach, expect, test } from '@jest/globals';
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { systemClock } from '../../../src/core/basics/clock.ts';
-import { defineJob, type Jobs, type SignalAnswer } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, type Jobs, type SignalAnswer } from '../../../src/index.ts';
 import { turns } from '../../executor/support/latch.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { useSeveral } from './support/several.ts';
 import { eventually } from './support/wait.ts';
 
-const waiter = defineJob<number, unknown>()({ name: 'waiter', result: true, signals: { go: true } });
-const owner = defineJob<number, unknown>()({ name: 'owner', result: true, steps: ['stage', 'members'] });
+const waiter = defineWorkflow<number, unknown>()({ name: 'waiter', result: true, signals: { go: true } });
+const owner = defineWorkflow<number, unknown>()({ name: 'owner', result: true, steps: ['stage', 'members'] });
 const member = defineJob<number>()({ name: 'member' });
 const numbers = Array.from({ length: 60 }, (_, n) => n);
 

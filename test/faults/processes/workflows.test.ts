@@ -23,7 +23,7 @@ forEachDriver(driver => {
     await dropOrm(orm);
   });
 
-  test('an isolated workflow survives four kills, and changes each entity once per step', async () => {
+  test('a workflow survives four kills, and changes each entity once per step', async () => {
     await killAt('kill before the commit', 'open');
     expect(await trailsIn(orm)).toEqual({});
     await killAt('kill after the commit', 'open');

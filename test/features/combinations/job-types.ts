@@ -1,6 +1,6 @@
 import type { AnyDefinition } from '../../../src/core/job/definition.ts';
 import type { Submission, SubmissionOptions } from '../../../src/core/job/submission.ts';
-import { defineJob, InvalidSubmissionError } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, InvalidSubmissionError } from '../../../src/index.ts';
 import type { Random } from '../../support/property.ts';
 
 export const ratePeriodMs = 20_000;
@@ -70,7 +70,7 @@ function drawType(
   };
 
   return {
-    definition: defineJob<unknown>()({ name, ...options }),
+    definition: wait ? defineWorkflow<unknown>()({ name, ...options }) : defineJob<unknown>()({ name, ...options }),
     limit,
     wait,
     rounds,

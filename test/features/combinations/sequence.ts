@@ -191,7 +191,10 @@ export class Sequence {
 
   #run(entry: Entry, endings: ReadonlyArray<Plan['ending']>): Promise<string> {
     const types = this.#ledger.types.filter(({ wait }) => wait !== 'batch' || this.#random.chance(0.2));
-    const member = () => this.#submission(entry.key.scope, types, { isMember: true });
+    const member = (): Submission => {
+      const drawn = this.#submission(entry.key.scope, types, { isMember: true });
+      return waitsForOwner(drawn, entry) ? member() : drawn;
+    };
 
     return this.#worker.run(entry, { ending: this.#random.oneOf(endings), member });
   }
@@ -304,4 +307,13 @@ export class Sequence {
     const control = this.#world.jobs.scope(scope);
     return em === null ? control : control.in(em);
   }
+}
+
+/** `stageBatch()` refuses such a member with a rollback, which the memory store can't do. */
+function waitsForOwner(member: Submission, { key, type, first, job }: Entry): boolean {
+  return (
+    member.after.includes(key.id) ||
+    (type.limit === 'ordered' && member.limitKey === job!.limitKey) ||
+    (member.name === first.name && member.dedupe != null && first.dedupe != null)
+  );
 }

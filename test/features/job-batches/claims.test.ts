@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defineJob, InvalidOptionError, transactionalBatch } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, InvalidOptionError, transactionalBatch } from '../../../src/index.ts';
 import { MemoryJobs } from '../../../src/memory/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { forEachStore } from '../../executor/support/each-store.ts';
@@ -12,7 +12,7 @@ const other = defineJob<{ n: number }>()({ name: 'other' });
 
 test('invalid options, and a definition with steps, are refused', () => {
   const work = () => {};
-  const flow = defineJob<object>()({ name: 'flow', steps: ['one'] });
+  const flow = defineWorkflow<object>()({ name: 'flow', steps: ['one'] });
 
   for (const options of [{ size: 0 }, { size: 1001 }, { groupBy: 'a' }, { splitAfter: 0 }, { wait: 1 }, null, work]) {
     expect(() => transactionalBatch(options as never, work)).toThrow(InvalidOptionError);
@@ -214,7 +214,7 @@ forEachStore(app => {
   });
 
   test('the members of job.stageBatch() share a transaction, and their parent follows', async () => {
-    const parent = defineJob<object>()({ name: 'parent', steps: ['stage', 'all'] });
+    const parent = defineWorkflow<object>()({ name: 'parent', steps: ['stage', 'all'] });
     const { sizes, run } = recorder();
     const handlers = [
       app.jobs.handler(book, run),

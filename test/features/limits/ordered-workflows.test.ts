@@ -1,11 +1,16 @@
 import { expect, test } from '@jest/globals';
-import { defineJob, PermanentError, type JobOf } from '../../../src/index.ts';
+import { defineWorkflow, PermanentError, type JobOf } from '../../../src/index.ts';
 import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
 import { aDay, fail, ignore } from '../steps/flow.ts';
 import { forEachStore, type Em } from '../steps/support.ts';
 import { anExecutor } from '../../support/builders.ts';
 
-const change = defineJob<null>()({ name: 'change', steps: ['begin'], signals: { go: true }, limit: { ordered: true } });
+const change = defineWorkflow<null>()({
+  name: 'change',
+  steps: ['begin'],
+  signals: { go: true },
+  limit: { ordered: true },
+});
 type Pause = (job: JobOf<typeof change, Em>) => unknown;
 const wait: Pause = job => job.waitForSignal('go', aDay);
 

@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { defineJob, PermanentError } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError } from '../../../src/index.ts';
 import { forEachStore } from './support.ts';
 
 const member = defineJob<number>()({ name: 'label.print' });
-const owner = defineJob<null>()({ name: 'order.ship', steps: ['stage', 'labels'] });
+const owner = defineWorkflow<null>()({ name: 'order.ship', steps: ['stage', 'labels'] });
 
 forEachStore(world => {
   test('without polling, a batch takes two attempts of its owner, however its members commit', async () => {

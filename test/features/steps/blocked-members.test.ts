@@ -5,8 +5,7 @@ import { forEachStore, type Em } from './support.ts';
 
 const limit = { key: (key: string) => key, ordered: true } as const;
 const options = { name: 'owner', steps: ['stage', 'batch'], limit } as const;
-const shared = defineJob<string>()(options);
-const isolated = defineWorkflow<string>()(options) as typeof shared;
+const owner = defineWorkflow<string>()(options);
 const ordered = defineJob<string>()({ name: 'ordered', limit });
 const limited = defineJob<string>()({ name: 'limited', limit: { key: limit.key, concurrency: 1 } });
 const plain = defineJob<null>()({ name: 'plain' });
@@ -16,7 +15,7 @@ type Members = (em: Em) => Submission[] | Promise<Submission[]>;
 
 forEachStore(world => {
   /** Runs the job `top`, which has the key `k`. */
-  async function run(owner: typeof shared, membersOf: Record<string, Members>, waits = true) {
+  async function run(membersOf: Record<string, Members>, waits = true) {
     const { jobs } = world;
     await jobs.submit(owner.create('k', { id: 'top' }));
 
@@ -43,27 +42,17 @@ forEachStore(world => {
   describe.each<[string, Members]>([
     ['is a child of', () => [childOf('top'), childOf('member', 'second')]],
     ['has the ordered key of', () => [ordered.create('other'), ordered.create('k')]],
-    ['is a duplicate of', () => [shared.create('k', { id: 'top' })]],
+    ['is a duplicate of', () => [owner.create('k', { id: 'top' })]],
   ])('a member that %s', (relation, members) => {
     test('its owner fails a workflow at once', async () => {
-      expect(await run(isolated, { top: members })).toMatchObject({
+      expect(await run({ top: members })).toMatchObject({
         failed: 1,
         errors: [{ error: { code: 'STEP', message: expect.stringContaining(relation) } }],
       });
     });
 
-    test('its owner is reported in the shared mode', async () => {
-      await run(shared, { top: members });
-      await expectReported();
-    });
-
-    test('its owner is accepted in the shared mode, whose handler may never wait', async () => {
-      expect(await run(shared, { top: members }, false)).toMatchObject({ errors: [], nextDueAt: null });
-      expect(await world.stateOf('top')).toBe('succeeded');
-    });
-
     test("its owner's owner is reported", async () => {
-      await run(isolated, { top: () => [isolated.create('m', { id: 'middle' })], middle: members });
+      await run({ top: () => [owner.create('m', { id: 'middle' })], middle: members });
       await expectReported();
     });
   });
@@ -73,7 +62,7 @@ forEachStore(world => {
     ["has a parent with its owner's ordered key", behind(ordered.create('k', { id: 'outside' }))],
     ['duplicates a child of its owner', async em => (await world.jobs.stage(em, childOf('top')), [childOf('top')])],
   ])('a member that %s is reported', async (_, top) => {
-    await run(isolated, { top });
+    await run({ top });
     await expectReported();
   });
 
@@ -82,18 +71,14 @@ forEachStore(world => {
     ["its owner's key, but no order", () => [limited.create('k')]],
     ['an unrelated parent', behind(plain.create(null, { id: 'outside' }))],
   ])('a member with %s runs without a warning', async (_, top) => {
-    await run(isolated, { top });
+    await run({ top });
 
     expect(world.log.troubles).toEqual([]);
     expect(await world.stateOf('top')).toBe('succeeded');
   });
 
   test('a member may have the ordered key of an owner further up that has finished', async () => {
-    await run(
-      isolated,
-      { top: () => [isolated.create('m', { id: 'middle' })], middle: () => [ordered.create('k')] },
-      false,
-    );
+    await run({ top: () => [owner.create('m', { id: 'middle' })], middle: () => [ordered.create('k')] }, false);
 
     expect(world.log.troubles).toEqual([]);
   });

@@ -1,25 +1,15 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { EntityManager, EntitySchema, RequestContext } from '@mikro-orm/core';
-import { EventEmitter, once } from 'node:events';
 import { filtersOf, observeSelections } from '../../../src/adapter/patches/tenant-selections.ts';
-import {
-  defineJob,
-  defineWorkflow,
-  Jobs,
-  RetryAfterError,
-  type JobMiddleware,
-  type JobOf,
-} from '../../../src/index.ts';
+import { defineWorkflow, Jobs, type JobMiddleware, type JobOf } from '../../../src/index.ts';
 import { Note } from '../../executor/support/note.entity.ts';
 import { createOrm, dropOrm, mikroOrmMajor, type TestOrm } from '../../support/orm.ts';
-import { until } from '../../support/until.ts';
 import { forEachDatabase, type Em } from './support.ts';
 
-const isolated = defineWorkflow<null>()({ name: 'bill', steps: ['fee'] });
-const shared = defineJob<null>()({ name: 'bill', steps: ['fee'] });
+const bill = defineWorkflow<null>()({ name: 'bill', steps: ['fee'] });
 const ledger = new EntitySchema({ name: 'Ledger', properties: { id: { type: 'integer', primary: true } } });
 
-type Job = JobOf<typeof isolated, Em>;
+type Job = JobOf<typeof bill, Em>;
 type Select = (em: Em, tenant: string) => void;
 
 const tenants = ['x', 'y'];
@@ -53,10 +43,10 @@ forEachDatabase(world => {
     );
   });
 
-  async function run(handler: (job: Job) => unknown, definition = isolated, middleware: Array<JobMiddleware<Em>> = []) {
+  async function run(handler: (job: Job) => unknown, middleware: Array<JobMiddleware<Em>> = []) {
     world.jobs = new Jobs({ orm: world.orm, context: [other.em], logger: world.log, notifications: false });
-    await world.jobs.submit(definition.create(null, { id: 'j' }));
-    const filtered = world.jobs.handler(definition, async job => {
+    await world.jobs.submit(bill.create(null, { id: 'j' }));
+    const filtered = world.jobs.handler(bill, async job => {
       addFilter(job.em, 'tenant', (params: object) => params);
       await handler(job);
     });
@@ -71,52 +61,42 @@ forEachDatabase(world => {
     };
   }
 
-  describe.each([
-    ['isolated', isolated],
-    ['shared', shared],
-  ])('with %s steps', (_, definition) => {
-    const reused = { id: '' };
+  const reused = { id: '' };
 
-    test.each<[string, string, (job: Job, tenant: string) => void]>([
-      ['job.em', 'parameters of the filter "tenant"', (job, id) => byParams(job.em, id)],
-      ['job.em', 'filter "tenant"', (job, id) => addFilter(job.em, 'tenant', { id })],
-      ['job.em', 'schema', (job, id) => bySchema(job.em, id)],
-      ['one reused object', 'parameters', (job, id) => job.em.setFilterParams('tenant', Object.assign(reused, { id }))],
-      ['the global EntityManager', 'parameters', (_, id) => byParams(world.orm.em, id)],
-      ['another ORM', 'schema', (_, id) => bySchema(other.em, id)],
-    ])("a step doesn't run as another branch that has used %s to replace its %s", async (via, setting, select) => {
-      const seen: unknown[] = [];
-      const tenantOf = async (em: Em) =>
-        other.em.schema ?? em.schema ?? (await em.findAll(Note)).map(({ id }) => id).join();
-      const step = (job: Job, id: string) =>
-        job.transactionalStep(`fee:${id}`, async em => seen.push(await tenantOf(em)));
-      const result = await run(job => branches(job, id => (select(job, id), step(job, id))), definition);
+  test.each<[string, string, (job: Job, tenant: string) => void]>([
+    ['job.em', 'parameters of the filter "tenant"', (job, id) => byParams(job.em, id)],
+    ['job.em', 'filter "tenant"', (job, id) => addFilter(job.em, 'tenant', { id })],
+    ['job.em', 'schema', (job, id) => bySchema(job.em, id)],
+    ['one reused object', 'parameters', (job, id) => job.em.setFilterParams('tenant', Object.assign(reused, { id }))],
+    ['the global EntityManager', 'parameters', (_, id) => byParams(world.orm.em, id)],
+    ['another ORM', 'schema', (_, id) => bySchema(other.em, id)],
+  ])("a step doesn't run as another branch that has used %s to replace its %s", async (_via, _setting, select) => {
+    const seen: unknown[] = [];
+    const tenantOf = async (em: Em) =>
+      other.em.schema ?? em.schema ?? (await em.findAll(Note)).map(({ id }) => id).join();
+    const step = (job: Job, id: string) =>
+      job.transactionalStep(`fee:${id}`, async em => seen.push(await tenantOf(em)));
+    const result = await run(job => branches(job, id => (select(job, id), step(job, id))));
 
-      expect({ ...result, seen }).toMatchObject(
-        definition === isolated || via !== 'another ORM'
-          ? { ...warned, seen: tenants }
-          : { state: 'failed', error: expect.stringContaining(`has replaced the ${setting}`), seen: [] },
-      );
-    });
+    expect({ ...result, seen }).toMatchObject({ ...warned, seen: tenants });
+  });
 
-    test("a transactional step may select its branch's tenant again", async () => {
-      const step = (job: Job, id: string) => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em)));
-      const result = await run(job => branches(job, id => (byParams(job.em, id), step(job, id))), definition);
-      expect(result).toMatchObject({ ...warned, fees: [1, 1] });
-    });
+  test("a transactional step may select its branch's tenant again", async () => {
+    const step = (job: Job, id: string) => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em)));
+    const result = await run(job => branches(job, id => (byParams(job.em, id), step(job, id))));
+    expect(result).toMatchObject({ ...warned, fees: [1, 1] });
+  });
 
-    test('branches may select the same tenant', async () => {
-      const result = await run(job => branches(job, id => (byParams(job.em, 'x'), fee(job, id))), definition);
-      expect(result).toMatchObject({ ...quiet, fees: [2, 0] });
-    });
+  test('branches may select the same tenant', async () => {
+    const result = await run(job => branches(job, id => (byParams(job.em, 'x'), fee(job, id))));
+    expect(result).toMatchObject({ ...quiet, fees: [2, 0] });
+  });
 
-    test('each transactional step may select its tenant', async () => {
-      const result = await run(
-        job => branches(job, id => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em)))),
-        definition,
-      );
-      expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
-    });
+  test('each transactional step may select its tenant', async () => {
+    const result = await run(job =>
+      branches(job, id => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em)))),
+    );
+    expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
   test.each<[string, (job: Job, id: string) => unknown]>([
@@ -143,96 +123,14 @@ forEachDatabase(world => {
     expect(result).toMatchObject({ ...warned, fees: [1, 1] });
   });
 
-  test("a nested branch with shared steps can't catch the refusal", async () => {
-    const result = await run(
-      job =>
-        branches(
-          job,
-          id => (
-            byParams(job.em, id),
-            job.parallel([() => job.step(`fee:${id}`, () => charge(job.em))]).catch(() => {})
-          ),
-        ),
-      shared,
-    );
-    // The branch that selected last has its own tenant.
-    expect(result).toMatchObject({ ...refused, fees: [0, 1] });
-  });
-
-  describe('a shared plain step whose tenant was replaced', () => {
-    const mark = (em: Em) => em.nativeUpdate(Note, {}, { text: '+' });
-    /** Only the branch of `x` has work to do, so a change to a row of `y` is a leak. */
-    const asX = (job: Job, work: () => unknown, select = byParams) =>
-      branches(job, id => (select(job.em, id), id === 'x' && work()));
-
-    test.each<[string, (job: Job) => Promise<unknown>]>([
-      ['its callback uses job.em', job => asX(job, () => job.step('fee', () => mark(job.em)))],
-      [
-        'its branch has forked job.em too late',
-        job =>
-          asX(job, async () => {
-            await Promise.resolve();
-            const em = job.em.fork();
-            await job.step('fee', () => mark(em));
-          }),
-      ],
-      [
-        'its callback forks an EntityManager that resolves to job.em',
-        job => {
-          const injected = world.orm.em.fork({ useContext: true });
-          return asX(job, () => job.step('fee', () => mark(injected.fork())));
-        },
-      ],
-      [
-        'its callback hands the query to a worker outside the branch',
-        job => {
-          const queue = new EventEmitter();
-          const worker = once(queue, 'task').then(() => mark(job.em));
-          return asX(job, () => job.step('fee', () => (queue.emit('task'), worker)));
-        },
-      ],
-      [
-        'its callback uses a fork that the other branch has replaced',
-        job => {
-          let em: Em;
-          const select: Select = (own, id) => (byParams(own, id), void (em = own.fork()));
-          return asX(job, () => job.step('fee', () => mark(em)), select);
-        },
-      ],
-      ['its branch uses job.em afterwards', job => asX(job, () => empty(job, 1).then(() => mark(job.em)))],
-      ['the handler uses job.em afterwards', job => asX(job, () => empty(job, 1)).then(() => mark(job.em))],
-    ])("doesn't reach another tenant's rows if %s", async (_, handler) => {
-      expect(await run(handler, shared)).toMatchObject({ ...refused, fees: [0, 0] });
-    });
-
-    test("isn't stored, so a retry can't continue its branch as another tenant", async () => {
-      let attempts = 0;
-      const work = async (job: Job) => {
-        await empty(job, 1);
-        if (++attempts === 1) throw new RetryAfterError(0);
-        await mark(job.em);
-      };
-
-      expect(await run(job => asX(job, () => work(job)), shared)).toMatchObject({ ...refused, fees: [0, 0] });
-      expect(await world.history('j')).toEqual([]);
-    });
-
-    test("is refused even if it doesn't use job.em, and the error names the fix", async () => {
-      expect(await run(job => asX(job, () => empty(job, 1)), shared)).toMatchObject({
-        state: 'failed',
-        error: expect.stringContaining('`job.em.fork()`'),
-      });
-    });
-  });
-
-  test('each branch with shared steps may select its tenant on a fork', async () => {
+  test('each branch may select its tenant on a fork', async () => {
     const branch = (job: Job, id: string) => {
       const em = job.em.fork();
       byParams(em, id);
       return job.step(`fee:${id}`, () => charge(em).then(() => em.flush()));
     };
 
-    expect(await run(job => branches(job, id => branch(job, id)), shared)).toMatchObject({ ...quiet, fees: [1, 1] });
+    expect(await run(job => branches(job, id => branch(job, id)))).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
   test('one branch may visit several tenants, and select one for later branches', async () => {
@@ -257,18 +155,8 @@ forEachDatabase(world => {
   test.each<[string, Select]>([
     ['has selected nothing', (em, id) => id === 'y' && byParams(em, id)],
     ['differs only in a closure', (em, id) => addFilter(em, 'tenant', () => ({ id }))],
-  ])('a branch with shared steps that %s gets a warning', async (_, select) => {
-    expect(await run(job => branches(job, id => (select(job.em, id), empty(job, id))), shared)).toMatchObject(warned);
-  });
-
-  test('shared steps that select a tenant in their callbacks get a warning', async () => {
-    let selected = 0;
-    const select = (job: Job, id: string) => (byParams(job.em, id), selected++, until(() => selected === 2));
-    const result = await run(
-      job => branches(job, id => job.step(`fee:${id}`, () => select(job, id)).then(() => empty(job, `next ${id}`))),
-      shared,
-    );
-    expect(result).toMatchObject(warned);
+  ])('a branch that %s gets a warning', async (_, select) => {
+    expect(await run(job => branches(job, id => (select(job.em, id), empty(job, id))))).toMatchObject(warned);
   });
 
   if (world.driver === 'postgresql' && 'setSessionContext' in EntityManager.prototype) {
@@ -277,13 +165,6 @@ forEachDatabase(world => {
       clearSessionContext(): void;
       getSessionContext(): unknown;
     };
-
-    test('a shared transactional step is refused if its session context was replaced', async () => {
-      const select = (em: unknown, id: string) =>
-        (em as WithSession).setSessionContext({ variables: { 'app.tenant': id } });
-      const result = await run(job => branches(job, id => (select(job.em, id), fee(job, id))), shared);
-      expect(result).toMatchObject({ ...refused, fees: [0, 0] });
-    });
 
     test("a step gets its branch's session context", async () => {
       const contextOf = (id: string) => ({ role: id, variables: { 'app.tenant': id } });
@@ -330,7 +211,7 @@ forEachDatabase(world => {
         await job.transactional(work);
       };
 
-      expect(await run(handler, isolated, place === 'the handler' ? [] : [middleware])).toMatchObject({
+      expect(await run(handler, place === 'the handler' ? [] : [middleware])).toMatchObject({
         ...quiet,
         fees: [4, 0],
       });

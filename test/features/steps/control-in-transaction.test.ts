@@ -1,11 +1,17 @@
 import { expect, test } from '@jest/globals';
-import { AmbientTransactionError, defineJob, InvalidOptionError, SnoozeError } from '../../../src/index.ts';
+import {
+  AmbientTransactionError,
+  defineJob,
+  defineWorkflow,
+  InvalidOptionError,
+  SnoozeError,
+} from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { EventRecorder } from '../../executor/support/event-recorder.ts';
 import { useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 
-const review = defineJob<null, unknown>()({ name: 'review', result: true, signals: { approved: true } });
+const review = defineWorkflow<null, unknown>()({ name: 'review', result: true, signals: { approved: true } });
 const rollback = new Error('rolled back');
 
 forEachDriver(driver => {

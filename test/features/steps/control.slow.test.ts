@@ -1,10 +1,17 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, InvalidOptionError, PermanentError, SnoozeError, type JobHandler } from '../../../src/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  InvalidOptionError,
+  PermanentError,
+  SnoozeError,
+  type JobHandler,
+} from '../../../src/index.ts';
 import { testJobs, type TestKit } from '../../../src/testing/index.ts';
 import { forEachStore, openHost, type Host } from '../../faults/hostile/host.ts';
 
-const review = defineJob<string, unknown>()({
+const review = defineWorkflow<string, unknown>()({
   name: 'review',
   result: true,
   steps: ['charge', 'book', 'pause', 'pages', 'labels'],
@@ -84,9 +91,9 @@ forEachStore(kind => {
 
       expect(await jobs.signal(review, 'missing', 'poked')).toBe('not_found');
       expect(await jobs.scope('other').signal(review, 'a', 'poked')).toBe('not_found');
-      expect(await jobs.signal(defineJob<null>()({ name: 'other', signals }), 'a', 'poked')).toBe('not_found');
+      expect(await jobs.signal(defineWorkflow<null>()({ name: 'other', signals }), 'a', 'poked')).toBe('not_found');
       expect(sentEvents()).toEqual([]);
-      expect(await jobs.signal(defineJob<null>()({ name: 'review', version: '2', signals }), 'a', 'poked')).toBe(
+      expect(await jobs.signal(defineWorkflow<null>()({ name: 'review', version: '2', signals }), 'a', 'poked')).toBe(
         'sent',
       );
       expect(await jobs.scope('other').steps('a')).toEqual([]);

@@ -11,7 +11,7 @@ import { forEachStore } from './support.ts';
 
 forEachStore(world => {
   test('a job that a shutdown suspends resumes before the next job of its key', async () => {
-    const load = defineJob<null>()({ name: 'load', steps: ['rows'], limit: { concurrency: 1 } });
+    const load = defineWorkflow<null>()({ name: 'load', steps: ['rows'], limit: { concurrency: 1 } });
     const [began, stopping] = [latch(), latch()];
     const ran: string[] = [];
     const handler = world.jobs.handler(load, async job => {
@@ -30,7 +30,7 @@ forEachStore(world => {
   });
 
   describe('when an older job of an ordered key is retried', () => {
-    const change = defineJob<null>()({
+    const change = defineWorkflow<null>()({
       name: 'change',
       steps: ['begin'],
       signals: { go: true },
@@ -76,7 +76,7 @@ forEachStore(world => {
       onFailure: refund,
       maxAttempts: 1,
     } as const;
-    const next = defineJob<object>()(options);
+    const next = defineWorkflow<object>()(options);
 
     test.each<[string, object, boolean?]>([
       ['its step', { steps: ['a'] }],
@@ -84,7 +84,9 @@ forEachStore(world => {
       ['its payload', { schema: z.object({ total: z.number() }) }],
       ["its signal's value", { signals: { go: z.string() } }],
     ])('%s', async (_, changed, sleeps = false) => {
-      const previous = (('schema' in changed ? defineJob : defineJob()) as unknown as (given: object) => typeof next)({
+      const previous = (
+        ('schema' in changed ? defineWorkflow : defineWorkflow()) as unknown as (given: object) => typeof next
+      )({
         ...options,
         ...changed,
       });
@@ -125,7 +127,7 @@ forEachStore(world => {
     const handler = await given(world, job => job.sleep('nap', '1d'));
     await world.drain(handler);
     await world.jobs.runNow('j');
-    await world.drain(world.jobs.handler(defineJob<null>()({ name: 'flow', steps: ['a'] }), ignore));
+    await world.drain(world.jobs.handler(defineWorkflow<null>()({ name: 'flow', steps: ['a'] }), ignore));
     world.clock.advance(hour);
     await world.drain(handler);
 
@@ -187,10 +189,7 @@ forEachStore(world => {
       expect(await world.stateOf('j')).toBe('succeeded');
     });
 
-    test.each([
-      ['defineJob', defineJob],
-      ['defineWorkflow', defineWorkflow as typeof defineJob],
-    ])("a suspension of %s() closes a replica's stream", async (_, define) => {
+    test("a suspension closes a replica's stream", async () => {
       const dbName = dbNameOf(world.orm);
       const orm = await openOrm('postgresql', jobEntities, { dbName, replicas: [{ dbName }] });
       const replica = orm.em.getConnection('read') as unknown as {
@@ -198,7 +197,7 @@ forEachStore(world => {
         stream(sql: string): AsyncGenerator<{ n: number }>;
       };
       const jobs = new Jobs({ orm, notifications: false });
-      const mail = define<null>()({ name: 'mail', steps: ['nap'] });
+      const mail = defineWorkflow<null>()({ name: 'mail', steps: ['nap'] });
       let stream: AsyncGenerator<{ n: number }> | undefined;
       const handler = jobs.handler(mail, async job => {
         stream = replica.stream('select 1 as n');

@@ -7,7 +7,7 @@ import { latch, turns } from '../../executor/support/latch.ts';
 import { Note } from '../../executor/support/note.entity.ts';
 import { forSeeds } from '../../support/property.ts';
 import { aDay, errorOf, fail, flow, given, hour, ignore, member, type Flow } from './flow.ts';
-import { inBothModes, once } from './saga.ts';
+import { once, Saga } from './saga.ts';
 import { forEachStore, inMemory } from './support.ts';
 
 forEachStore(world => {
@@ -387,9 +387,9 @@ forEachStore(world => {
 
         await runToEnd(
           await given(world, async job => {
-            const note = await job.em.findOneOrFail(Note, 'n');
-            await job[method]('a', async () => ((note.text += 'a'), soldOut()), { maxAttempts: 1 }).catch(ignore);
-            await job.transactionalStep('b', async () => (note.text += 'b'));
+            const append = async (text: string) => void ((await job.em.findOneOrFail(Note, 'n')).text += text);
+            await job[method]('a', () => append('a').then(() => soldOut()), { maxAttempts: 1 }).catch(ignore);
+            await job.transactionalStep('b', () => append('b'));
           }),
         );
 
@@ -413,23 +413,24 @@ forEachStore(world => {
   }
 });
 
-inMemory(world =>
-  inBothModes(world, saga => {
-    beforeEach(
-      () => void jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance'] }),
-    );
-    afterEach(() => void jest.useRealTimers());
+inMemory(world => {
+  const saga = new Saga(world);
 
-    const pass = (ms: number) => turns(20).then(() => jest.advanceTimersByTime(ms));
-    const minute = () => pass(60_000);
-    const cycle = (job: Flow) => {
-      const a: Promise<unknown> = job.step('a', () => Promise.race([b, minute()]));
-      const b = job.step('b', () => a);
-      return [a, b];
-    };
+  beforeEach(
+    () => void jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance'] }),
+  );
+  afterEach(() => void jest.useRealTimers());
 
-    // prettier-ignore
-    test.each<[string, string[][], (job: Flow) => Array<Promise<unknown>>]>([
+  const pass = (ms: number) => turns(20).then(() => jest.advanceTimersByTime(ms));
+  const minute = () => pass(60_000);
+  const cycle = (job: Flow) => {
+    const a: Promise<unknown> = job.step('a', () => Promise.race([b, minute()]));
+    const b = job.step('b', () => a);
+    return [a, b];
+  };
+
+  // prettier-ignore
+  test.each<[string, string[][], (job: Flow) => Array<Promise<unknown>>]>([
       ['a turn', [['a', 'b']], job => [job.transactionalStep('a', minute), job.transactionalStep('b', async () => {})]],
       ['a transaction beside a step', [['a', 'b']], job => (end => [job.transactionalStep('a', () => end), job.step('b', () => end)])(minute())],
       ['a retry', [['a']], job => [job.step('a', minute), job.step('b', () => turns(5).then(() => fail()), once)]],
@@ -443,8 +444,7 @@ inMemory(world =>
       expect(await saga.run(job => Promise.allSettled(steps(job)))).toBe('succeeded');
       expect(world.log.of('steps_blocked').map(entry => entry.steps)).toEqual(expected);
     });
-  }),
-);
+});
 
 test("an attempt's error gives back the steps that were appended to it, and no damaged one throws", async () => {
   const pieces = ['"', '\\', '\n', '\u2028', ') since ', ' threw ', '    at job.step("x")', 'é', 'a'];

@@ -1,8 +1,8 @@
 import type { RegisteredHandler } from '../../../src/core/attempts/handler.ts';
-import { defineJob, type JobOf, type SubmissionOptions } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, type JobOf, type SubmissionOptions } from '../../../src/index.ts';
 import type { Em, StepWorld } from './support.ts';
 
-export const flow = defineJob<null>()({
+export const flow = defineWorkflow<null>()({
   name: 'flow',
   steps: ['a', 'b', 'c', 'pages', 'nap', 'batch'],
   signals: { go: true },

@@ -9,13 +9,11 @@ import { forEachDatabase, forEachStore, type Em, type StepWorld } from './suppor
 
 const undo = defineJob<null>()({ name: 'undo' });
 const options = { name: 'book', steps: ['quote', 'charge', 'seat'], retry: { base: '1s', jitter: 0 } } as const;
-const isolated = defineWorkflow<null>()({ ...options, onCancel: undo });
-const shared = defineJob<null>()({ ...options, onCancel: undo }) as typeof isolated;
-const modes = Object.entries({ isolated, shared });
+const booking = defineWorkflow<null>()({ ...options, onCancel: undo });
 
-type Booking = JobOf<typeof isolated, Em>;
+type Booking = JobOf<typeof booking, Em>;
 
-function callsOf(world: StepWorld, definition = isolated) {
+function callsOf(world: StepWorld, definition = booking) {
   const handlerOf = (handler: (job: Booking) => unknown) =>
     world.jobs.handler(definition, async job => void (await handler(job)));
 
@@ -32,8 +30,8 @@ function callsOf(world: StepWorld, definition = isolated) {
 }
 
 forEachStore(world => {
-  describe.each(modes)('a cancel in the %s mode', (_, definition) => {
-    const { submit, run, cancel, steps, handlerOf } = callsOf(world, definition);
+  describe('a cancel', () => {
+    const { submit, run, cancel, steps, handlerOf } = callsOf(world);
     const cancelInCharge = (job: Booking) => job.step('charge', () => cancel().then(() => job.signal && 'ch-1'));
 
     test('leaves a step that has returned open with its value, if the handler uses `job.signal`', async () => {
@@ -173,7 +171,7 @@ forEachStore(world => {
 });
 
 forEachDatabase(world => {
-  test('an isolated step that has changed an entity stays open with its value, and is rolled back', async () => {
+  test('a step that has changed an entity stays open with its value, and is rolled back', async () => {
     const { submit, run, cancel, steps } = callsOf(world);
     await submit();
     await run(job =>
@@ -186,8 +184,8 @@ forEachDatabase(world => {
     expect(world.log.of('step_rolled_back')).toMatchObject([{ id: 'j', step: 'charge' }]);
   });
 
-  describe.each(modes)('an aborted step in the %s mode', (_, definition) => {
-    const { submit, run, cancel } = callsOf(world, definition);
+  describe('an aborted step', () => {
+    const { submit, run, cancel } = callsOf(world);
 
     test.each([true, false])('warns of a rollback only if it has changed an entity (%s)', async hasChanged => {
       await submit();
@@ -215,8 +213,8 @@ forEachDatabase(world => {
     expect(world.log.of('step_rolled_back')).toHaveLength(1);
   });
 
-  describe.each(modes)('a cancel during a transaction in the %s mode', (_, definition) => {
-    const { submit, run, cancel, steps } = callsOf(world, definition);
+  describe('a cancel during a transaction', () => {
+    const { submit, run, cancel, steps } = callsOf(world);
     // SQLite has one connection, so there the request is stored before the transaction, and nobody is notified.
     const withCancel = async <T>(step: (inside: () => Promise<unknown>) => Promise<T>) => {
       if (world.driver !== 'sqlite') return step(cancel);

@@ -1,15 +1,14 @@
-import { describe, expect, test } from '@jest/globals';
-import { defineJob, defineWorkflow, PermanentError, type JobOf } from '../../../src/index.ts';
+import { expect, test } from '@jest/globals';
+import { defineWorkflow, PermanentError, type JobOf } from '../../../src/index.ts';
 import { Note } from '../../executor/support/note.entity.ts';
 import { until } from '../../support/until.ts';
 import { fail, hour, tap } from './flow.ts';
 import { forEachDatabase, type Em } from './support.ts';
 
 const options = { name: 'transfer', steps: ['a', 'b', 'c'], signals: { go: true }, maxAttempts: 2 } as const;
-const isolated = defineWorkflow<null>()(options);
-const shared = defineJob<null>()(options);
+const transfer = defineWorkflow<null>()(options);
 
-type Job = JobOf<typeof isolated, Em>;
+type Job = JobOf<typeof transfer, Em>;
 
 const loss = (step: string) => expect.stringContaining(`has lost the checkpoint of the step "${step}"`);
 const write = (id: string) => async (em: Em) => void em.create(Note, { id, text: '' });
@@ -24,10 +23,10 @@ forEachDatabase(world => {
   }
 
   /** Returns the error and the committed notes after each attempt. */
-  async function attemptsOf(handler: (job: Job) => Promise<unknown>, definition = isolated) {
-    const handlers = [world.jobs.handler(definition, async job => void (await handler(job)))];
+  async function attemptsOf(handler: (job: Job) => Promise<unknown>) {
+    const handlers = [world.jobs.handler(transfer, async job => void (await handler(job)))];
     const attempts: Array<[string | null, string]> = [];
-    await world.jobs.submit(definition.create(null, { id: 'j' }));
+    await world.jobs.submit(transfer.create(null, { id: 'j' }));
 
     while ((await world.stateOf('j')) === 'queued') {
       await world.jobs.executor({ handlers, lease: false }).runUntilIdle();
@@ -37,36 +36,31 @@ forEachDatabase(world => {
     return attempts;
   }
 
-  describe.each([
-    ['isolated', isolated],
-    ['shared', shared],
-  ])('with %s steps', (_, definition) => {
-    test.each<[string, string, (job: Job) => unknown]>([
-      ['a transactional step', 'a,b', job => job.transactionalStep('b', write('b'), { maxAttempts: 1 })],
-      ['a step with changes', 'a,b', job => job.step('b', () => write('b')(job.em), { maxAttempts: 1 })],
-      ['a step without changes', 'a', job => job.step('b', () => 1)],
-      [
-        'the failure of a step that misses its row',
-        'a',
-        job => job.step('b', async () => void (await job.em.findOneOrFail(Note, 'a')), { maxAttempts: 1 }),
-      ],
-      ['a page', 'a,b', job => job.iterate('b', 0, write('b'))],
-      ['a sleep', 'a', job => job.sleep('b', new Date(0))],
-      ['a wait', 'a', job => job.waitForSignal('go', { timeout: new Date(0) })],
-      ['job.transactional()', 'a,b', job => job.transactional(write('b'))],
-      ['a success', 'a', () => {}],
-    ])("%s isn't stored after a lost step, which the retry repeats", async (_, notes, next) => {
-      const attempts = await attemptsOf(async job => {
-        await job.transactionalStep('a', write('a'));
-        if (job.attempt === 1) await lose('a');
-        await next(job);
-      }, definition);
-
-      expect(attempts).toEqual([
-        [loss('a'), ''],
-        [null, notes],
-      ]);
+  test.each<[string, string, (job: Job) => unknown]>([
+    ['a transactional step', 'a,b', job => job.transactionalStep('b', write('b'), { maxAttempts: 1 })],
+    ['a step with changes', 'a,b', job => job.step('b', () => write('b')(job.em), { maxAttempts: 1 })],
+    ['a step without changes', 'a', job => job.step('b', () => 1)],
+    [
+      'the failure of a step that misses its row',
+      'a',
+      job => job.step('b', async () => void (await job.em.findOneOrFail(Note, 'a')), { maxAttempts: 1 }),
+    ],
+    ['a page', 'a,b', job => job.iterate('b', 0, write('b'))],
+    ['a sleep', 'a', job => job.sleep('b', new Date(0))],
+    ['a wait', 'a', job => job.waitForSignal('go', { timeout: new Date(0) })],
+    ['job.transactional()', 'a,b', job => job.transactional(write('b'))],
+    ['a success', 'a', () => {}],
+  ])("%s isn't stored after a lost step, which the retry repeats", async (_, notes, next) => {
+    const attempts = await attemptsOf(async job => {
+      await job.transactionalStep('a', write('a'));
+      if (job.attempt === 1) await lose('a');
+      await next(job);
     });
+
+    expect(attempts).toEqual([
+      [loss('a'), ''],
+      [null, notes],
+    ]);
   });
 
   if (world.driver !== 'sqlite') {

@@ -1,18 +1,21 @@
 import { describe, expect, test } from '@jest/globals';
-import { isStored } from '../../../src/adapter/transactions/entity-graph.ts';
+import { defineJob } from '../../../src/index.ts';
 import { fail, flow, type Flow } from './flow.ts';
 import { randomProgram, type Program } from './random-program.ts';
-import { Cart, Remark, resetShop, shopRows, shopSchemas, withoutNotices } from './shop-model.ts';
+import { Remark, resetShop, shopRows, shopSchemas, withoutNotices } from './shop-model.ts';
 import { forEachDatabase } from './support.ts';
 
 /** `SEEDS=1000` runs more. In seed 70, a second flush would undo a deletion. */
 const seeds = [...new Set([...Array(Number(process.env.SEEDS ?? 8)).keys(), 70])];
 
+/** Unlike a workflow, a job may pass the entities of `job.em` to its transaction. */
+const plain = defineJob<null>()({ name: 'plain' }) as unknown as typeof flow;
+
 type Transact = (job: Flow, work: Program['work']) => Promise<unknown>;
 
-const stepKinds: Array<[string, boolean, Transact]> = [
-  ['a step', true, (job, work) => job.transactionalStep('a', work)],
-  ['a page', false, (job, work) => job.iterate('pages', 0, work)],
+const stepKinds: Array<[string, Transact]> = [
+  ['a step', (job, work) => job.transactionalStep('a', work)],
+  ['a page', (job, work) => job.iterate('pages', 0, work)],
 ];
 
 forEachDatabase(
@@ -33,11 +36,15 @@ forEachDatabase(
       rows: string[],
       { load, work, log }: Program,
       handler: (job: Flow, work: Program['work']) => Promise<unknown>,
+      definition = flow,
     ): Promise<void> {
       await resetShop(world.orm.em.fork());
-      await world.jobs.submit(flow.create(null));
+      await world.jobs.submit(definition.create(null));
       await world.drain(
-        world.jobs.handler(flow, async job => void (await load(job.em).then(() => handler(job, work)))),
+        world.jobs.handler(definition, async job => {
+          await load(definition === plain ? job.em : job.em.fork());
+          await handler(job, work);
+        }),
       );
 
       const program = log.join(' ');
@@ -51,29 +58,37 @@ forEachDatabase(
 
     describe.each(seeds)('with the random operations of seed %i', seed => {
       test('`job.transactional()` writes what `em.transactional()` writes', async () => {
-        await expectRows(await plainRows(seed, true), randomProgram(seed, true), (job, work) =>
-          job.transactional(work),
+        await expectRows(
+          await plainRows(seed, true),
+          randomProgram(seed, true),
+          (job, work) => job.transactional(work),
+          plain,
         );
       });
 
       test('a unit of work writes what `em.transactional()` writes', async () => {
-        await expectRows(await plainRows(seed, false), randomProgram(seed, false), (_, work) => {
-          return world.jobs.unitOfWork.execute(({ em }) => work(em));
-        });
+        await expectRows(
+          await plainRows(seed, false),
+          randomProgram(seed, false),
+          (_, work) => {
+            return world.jobs.unitOfWork.execute(({ em }) => work(em));
+          },
+          plain,
+        );
       });
 
-      describe.each(stepKinds)('%s', (_, isShared, transact) => {
+      describe.each(stepKinds)('%s', (_, transact) => {
         const failing: Transact = (job, work) => transact(job, em => work(em).then(() => fail()));
 
         test('writes what `em.transactional()` writes, and a later flush adds nothing', async () => {
-          await expectRows(await plainRows(seed, isShared), randomProgram(seed, isShared), async (job, work) => {
+          await expectRows(await plainRows(seed, false), randomProgram(seed, false), async (job, work) => {
             await transact(job, work);
             await job.em.flush();
           });
         });
 
         test('that throws leaves nothing for `job.em` to flush', async () => {
-          await expectRows(await initialRows(), randomProgram(seed, isShared), (job, work) => {
+          await expectRows(await initialRows(), randomProgram(seed, false), (job, work) => {
             return failing(job, work).catch(() => job.em.flush());
           });
         });
@@ -81,12 +96,10 @@ forEachDatabase(
         test('that throws adds nothing to a failure record', async () => {
           const rows = [...(await initialRows()), 'remark 99,1,0'].sort();
 
-          await expectRows(rows, randomProgram(seed, isShared), async (job, work) => {
-            const cart = await job.em.findOneOrFail(Cart, 1);
+          await expectRows(rows, randomProgram(seed, false), async (job, work) => {
             await failing(job, work).catch(() => {
               const fork = job.em.fork();
-              // MikroORM takes a deleted entity for a new one, even after a rollback.
-              fork.create(Remark, { id: 99, amount: 0, cart: isStored(cart) ? cart : cart.id });
+              fork.create(Remark, { id: 99, amount: 0, cart: 1 });
               return fork.flush();
             });
           });

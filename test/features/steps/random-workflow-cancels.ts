@@ -376,7 +376,6 @@ function interruptionsOf({ job, work, hasReturned, failsCommit }: Omit<Call, 'va
     work.members.length > 0 && 'has staged members',
     failsCommit && 'has failed to commit',
     job.depth > 0 && "is a member's",
-    job.mode === 'shared' && 'is shared',
   ];
   return traits.flatMap(trait => (trait ? `an open ${work.kind} that ${trait}` : []));
 }

@@ -16,17 +16,16 @@ import { planned } from './workflow-model.ts';
 export const undo = defineJob<string>()({ name: 'tree.undo', maxAttempts: 1 });
 const retries = { maxAttempts: 20, retry: { base: '1s', factor: 1, jitter: 0 } } as const;
 const options = { ...retries, steps: ['work', 'nap', 'batch'], signals: { go: true }, onCancel: undo } as const;
-const isolated = defineWorkflow<string>()({ ...options, name: 'tree.isolated' });
+const workflow = defineWorkflow<string>()({ ...options, name: 'tree.workflow' });
 export const definitions = {
-  isolated,
-  shared: defineJob<string>()({ ...options, name: 'tree.shared' }) as unknown as typeof isolated,
-  plain: defineJob<string>()({ ...retries, name: 'tree.plain' }) as unknown as typeof isolated,
+  workflow,
+  plain: defineJob<string>()({ ...retries, name: 'tree.plain' }) as unknown as typeof workflow,
 };
 
 /** A note that exists from the start, so that a second one fails a commit. */
 export const takenNote = 'taken';
 
-type Running = JobOf<typeof isolated, Em>;
+type Running = JobOf<typeof workflow, Em>;
 
 /** One call to another system. Its value is also the id of its note. */
 export interface Call {

@@ -32,7 +32,7 @@ export interface TreeJob {
   readonly path: string;
   readonly depth: number;
   /** A `plain` job has no steps, and its only part is its handler. */
-  readonly mode: 'isolated' | 'shared' | 'plain';
+  readonly mode: 'workflow' | 'plain';
   readonly parts: TreePart[];
 }
 
@@ -63,7 +63,7 @@ export class RandomTree {
   #job(path: string, depth: number): TreeJob {
     const random = this.#random;
     const isWorkflow = depth === 0 || (depth === 1 && random.chance(0.5));
-    const mode = isWorkflow ? random.oneOf(['isolated', 'isolated', 'shared'] as const) : 'plain';
+    const mode = isWorkflow ? 'workflow' : 'plain';
     const job: TreeJob = { path, depth, mode, parts: [] };
     this.jobs.push(job);
     if (!isWorkflow) return (job.parts.push(this.#work(job, 'handler')), job);
@@ -104,8 +104,7 @@ export class RandomTree {
     const index = this.#names++;
     const isStep = kind === 'step' || kind === 'transactionalStep';
     const stages = (kind === 'transactionalStep' || kind === 'page') && this.jobs.length < 5 && random.chance(0.7);
-    // In the shared mode, a plain step's changes are also flushed by other steps.
-    const changesEntity = kind !== 'handler' && (kind !== 'step' || job.mode === 'isolated') && random.chance(0.6);
+    const changesEntity = kind !== 'handler' && random.chance(0.6);
     const failures: Array<Work['failure']> = ['throw'];
     if (isStep && !stages) failures.push('always');
     if (kind === 'step' && changesEntity) failures.push('commit', 'commit');

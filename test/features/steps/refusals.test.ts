@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, SnoozeError } from '../../../src/index.ts';
+import { defineWorkflow, SnoozeError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { latch, turns } from '../../executor/support/latch.ts';
 import { Note } from '../../executor/support/note.entity.ts';
@@ -158,7 +158,11 @@ inMemory(world => {
   test("a stored signal that no longer fits makes the job wait, and one that fits is the schema's output", async () => {
     const read: unknown[] = [];
     const reading = (schema: z.ZodType) => {
-      const definition = defineJob<null>()({ name: 'flow', signals: { go: schema }, retry: { base: 1, jitter: 0 } });
+      const definition = defineWorkflow<null>()({
+        name: 'flow',
+        signals: { go: schema },
+        retry: { base: 1, jitter: 0 },
+      });
       return world.jobs.handler(definition, async job => read.push(await job.waitForSignal('go', aDay)));
     };
     await given(world, ignore);

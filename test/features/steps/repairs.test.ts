@@ -1,13 +1,13 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, PermanentError, RetryAfterError } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError, RetryAfterError } from '../../../src/index.ts';
 import { latch } from '../../executor/support/latch.ts';
 import { aDay, fail, flow, given, hour, ignore, member, tap } from './flow.ts';
 import { forEachStore, inMemory } from './support.ts';
 
 forEachStore(world => {
   describe('`sendSignal()`', () => {
-    const review = defineJob<null>()({ name: 'review', signals: { ok: z.boolean() } });
+    const review = defineWorkflow<null>()({ name: 'review', signals: { ok: z.boolean() } });
     const drain = () =>
       world.drain(world.jobs.handler(review, async job => `${(await job.waitForSignal('ok:1', aDay))?.value}`));
     const waiting = (id: string) => world.jobs.submit(review.create(null, { id })).then(drain);

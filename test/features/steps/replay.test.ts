@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { defineJob, PermanentError, SnoozeError, type JobMiddleware } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError, SnoozeError, type JobMiddleware } from '../../../src/index.ts';
 import { latch, turns } from '../../executor/support/latch.ts';
 import { aDay, errorOf, fail, flow, given, hour, ignore, member, tap, type Flow } from './flow.ts';
 import { forEachStore, type Em } from './support.ts';
@@ -74,7 +74,7 @@ forEachStore(world => {
 
     test('waits before the handler if a stored step is not listed, and goes on after a rollback', async () => {
       const ran: string[] = [];
-      const renamed = defineJob<null>()({ name: 'flow', steps: ['b', 'nap'], retry: { base: '1s', jitter: 0 } });
+      const renamed = defineWorkflow<null>()({ name: 'flow', steps: ['b', 'nap'], retry: { base: '1s', jitter: 0 } });
       const handler = await given(world, async job => {
         await job.step('a:1', () => ran.push('a'));
         await job.sleep('nap', '1h');
@@ -371,7 +371,7 @@ forEachStore(world => {
 
   test('`once`, `resultOf` and `transactional` work beside steps', async () => {
     const square = defineJob<number, number>()({ name: 'square', result: true });
-    const sum = defineJob<null, number>()({ name: 'sum', result: true, steps: ['stage', 'squares', 'fee'] });
+    const sum = defineWorkflow<null, number>()({ name: 'sum', result: true, steps: ['stage', 'squares', 'fee'] });
     await world.jobs.submit(sum.create(null, { id: 'j' }));
 
     await world.drain(

@@ -1,14 +1,12 @@
-import { describe } from '@jest/globals';
 import type { RegisteredHandler } from '../../../src/core/attempts/handler.ts';
-import { defineJob, defineWorkflow, type SubmissionOptions } from '../../../src/index.ts';
+import { defineWorkflow, type SubmissionOptions } from '../../../src/index.ts';
 import { flow, type Flow } from './flow.ts';
 import type { Em, StepWorld } from './support.ts';
 
 export const once = { maxAttempts: 1 };
 
-/** Runs the job `j` in one of the two modes. */
+/** Runs the job `j`, a workflow with three attempts. */
 export class Saga {
-  readonly isIsolated: boolean;
   handler!: RegisteredHandler<Em>;
   /** The errors of its failed attempts. */
   errors: unknown[] = [];
@@ -16,15 +14,19 @@ export class Saga {
   delays: number[] = [];
   readonly #world: StepWorld;
 
-  constructor(world: StepWorld, isIsolated: boolean) {
+  constructor(world: StepWorld) {
     this.#world = world;
-    this.isIsolated = isIsolated;
   }
 
   async submit(handle: (job: Flow) => unknown, options: SubmissionOptions = {}): Promise<void> {
     const { name, steps, signals } = flow;
-    const define = (this.isIsolated ? defineWorkflow : defineJob)<null>();
-    const definition = define({ name, steps, signals, maxAttempts: 3, retry: { base: '1s', jitter: 0 } });
+    const definition = defineWorkflow<null>()({
+      name,
+      steps,
+      signals,
+      maxAttempts: 3,
+      retry: { base: '1s', jitter: 0 },
+    });
 
     [this.errors, this.delays] = [[], []];
     this.handler = this.#world.jobs.handler(definition, async job => void (await handle(job)));
@@ -53,8 +55,4 @@ export class Saga {
     this.delays.push(ms / 1000);
     return this.finish();
   }
-}
-
-export function inBothModes(world: StepWorld, define: (saga: Saga) => void): void {
-  describe.each(['shared', 'isolated'])('in the %s mode', mode => define(new Saga(world, mode === 'isolated')));
 }

@@ -102,8 +102,8 @@ const subscriber: EventSubscriber = {
 forEachDatabase(
   world => {
     const options = { name: 'tidy', steps: ['a', 'b', 'c'], maxAttempts: 2 };
-    const shared = defineJob<null>()(options);
-    const withoutSteps = defineJob<null>()({ name: 'tidy' }) as typeof shared;
+    const workflow = defineWorkflow<null>()(options);
+    const withoutSteps = defineJob<null>()({ name: 'tidy' }) as typeof workflow;
 
     beforeEach(async () => {
       const em = world.orm.em.fork();
@@ -112,7 +112,7 @@ forEachDatabase(
       await em.execute('insert into paper (id, deletions, folder_id) values (1, 0, 1), (2, 0, 1)');
     });
 
-    async function run(definition: typeof shared, handle: (job: Flow) => Promise<unknown>) {
+    async function run(definition: typeof workflow, handle: (job: Flow) => Promise<unknown>) {
       await world.jobs.submit(definition.create(null, { id: 'j' }));
       const handler = world.jobs.handler(definition, async job => void (await handle(job as never)));
       while ((await world.drain(handler)).nextDueAt !== null) world.clock.advance(hour);
@@ -136,12 +136,9 @@ forEachDatabase(
     describe.each(Object.keys(recipes))('with a subscriber that %s', name => {
       beforeEach(() => void (recipe = recipes[name]!));
 
-      describe.each([
-        ['shared', shared],
-        ['isolated', defineWorkflow<null>()(options)],
-      ])('in %s mode, a step soft-deletes once, and the next step is stored with its write', (_, definition) => {
+      describe('a step soft-deletes once, and the next step is stored with its write', () => {
         test.each(removals)('after %s', async (_, removal, deleted) => {
-          const outcome = await run(definition, async job => {
+          const outcome = await run(workflow, async job => {
             await job.step('a', async () => void (await removal(job.em)));
             await job.step('b', () => visit(job.em));
             if (job.attempt === 1) fail();
@@ -149,40 +146,6 @@ forEachDatabase(
 
           expect(outcome).toEqual({ ...once, deleted });
         });
-      });
-
-      test.each<[string, (job: Flow) => Promise<unknown>]>([
-        ['a transactional step', job => remove(job.em).then(() => job.transactionalStep('a', nothing))],
-        [
-          'a step that flushes and clears',
-          job => remove(job.em).then(() => job.transactionalStep('a', em => em.flush().then(() => em.clear()))),
-        ],
-        ['em.transactional()', job => orphan(job.em).then(() => job.em.transactional(nothing))],
-      ])("the handler's removal is no longer pending after %s", async (_, removal) => {
-        expect(await run(shared, job => removal(job).then(() => job.step('b', () => visit(job.em))))).toEqual(once);
-      });
-
-      test("a shared step soft-deletes an earlier step's entity once", async () => {
-        const outcome = await run(shared, async job => {
-          let paper!: Paper;
-          await job.step('a', async () => void (paper = await job.em.findOneOrFail(Paper, 1)));
-          await job.step('b', () => void job.em.remove(paper));
-          await job.step('c', () => visit(job.em));
-        });
-
-        expect(outcome).toEqual(once);
-      });
-
-      test("the removal of an earlier step's entity stays pending if a transactional step clears it", async () => {
-        const outcome = await run(shared, async job => {
-          let paper!: Paper;
-          await job.step('a', async () => void (paper = await job.em.findOneOrFail(Paper, 1)));
-          job.em.remove(paper);
-          await job.transactionalStep('b', async em => em.clear());
-          await job.transactionalStep('c', visit);
-        });
-
-        expect(outcome).toEqual(once);
       });
 
       test.each<[string, (job: Flow) => Promise<unknown>]>([

@@ -118,8 +118,10 @@ forEachDatabase(
       await setup.flush();
 
       const error = await errorOf(world, async job => {
-        const { pin } = await job.em.findOneOrFail(Vote, { voter }, { populate: ['pin'] });
-        await transact(job, async em => void em.remove(pin));
+        await transact(job, async em => {
+          const { pin } = await em.findOneOrFail(Vote, { voter }, { populate: ['pin'] });
+          em.remove(pin);
+        });
         await job.em.flush();
       });
 
@@ -273,13 +275,13 @@ forEachDatabase(
       expect(await world.history('j')).toEqual([]);
     });
 
-    test('changes that are not flushed when the job is suspended are logged', async () => {
+    test('changes that are not flushed when the job would be suspended fail it', async () => {
       const forgetful = (job: Flow) => (write(job.em, 'n'), job.sleep('nap', '1h'));
 
       await world.start([await given(world, forgetful)]);
-      await world.settled('j');
+      const { error } = await world.settled('j');
 
-      expect(world.log.troubles).toEqual(['unflushed_work']);
+      expect([await world.stateOf('j'), error]).toEqual(['failed', expect.stringContaining('outside the steps')]);
     });
 
     test('a cancel rolls back the transactional step, even without its notification', async () => {

@@ -1,15 +1,22 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { RegisteredHandler } from '../../../src/core/attempts/handler.ts';
 import type { LimitOptions } from '../../../src/core/job/limit.ts';
-import { defineJob, PermanentError, type BatchCounts, type Jobs, type Submission } from '../../../src/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  PermanentError,
+  type BatchCounts,
+  type Jobs,
+  type Submission,
+} from '../../../src/index.ts';
 import { testJobs, type TestKit } from '../../../src/testing/index.ts';
 import { forEachStore } from '../limits/keyed-queue.ts';
 
 const steps = ['before', 'pause', 'after', 'members'] as const;
-const sleeper = defineJob<string>()({ name: 'sleeper', steps });
-const approval = defineJob<string>()({ name: 'approval', signals: { approved: true } });
+const sleeper = defineWorkflow<string>()({ name: 'sleeper', steps });
+const approval = defineWorkflow<string>()({ name: 'approval', signals: { approved: true } });
 const plain = defineJob<string>()({ name: 'plain' });
-const limited = (limit: LimitOptions<string>) => defineJob<string>()({ name: 'sleeper', steps, limit });
+const limited = (limit: LimitOptions<string>) => defineWorkflow<string>()({ name: 'sleeper', steps, limit });
 
 test.each([{ while: 'waiting' }, { replace: true }] as const)('a job with signals refuses `dedupe` with %j', mode => {
   expect(() => approval.create('a', { dedupe: { key: 'k', ...mode } })).toThrow(
@@ -128,7 +135,7 @@ forEachStore(queue => {
     });
 
     test('a signal in time counts, although a paused key resumes the job after its timeout', async () => {
-      const definition = defineJob<string>()({
+      const definition = defineWorkflow<string>()({
         name: 'approval',
         signals: { approved: true },
         limit: { concurrency: 1 },
@@ -158,25 +165,12 @@ forEachStore(queue => {
 
       expect(counts).toMatchObject({ succeeded: 2, pending: 0 });
     });
-
-    test('members with the ordered key of their owner run only after its timeout', async () => {
-      const limit = { key: () => 'k', ordered: true } as const;
-      const [owner, member] = [limited(limit), defineJob<string>()({ name: 'plain', limit })];
-      const handlers = [owning([member.create('a')], owner), running(member)];
-      await jobs.submit(owner.create('owner'));
-      expect(await drain(...handlers)).toMatchObject({ succeeded: 0, heldBack: [{ reason: 'key_ordered' }] });
-
-      kit.clock.advance('1h');
-      await drain(...handlers);
-
-      expect([counts?.pending, ran]).toEqual([1, ['a']]);
-    });
   });
 
   describe('failure jobs', () => {
     test('one is enqueued when the job fails, not when it suspends, and has steps of its own', async () => {
-      const cleanUp = defineJob<string>()({ name: 'clean-up', steps });
-      const definition = defineJob<string>()({ name: 'sleeper', steps, onFailure: cleanUp });
+      const cleanUp = defineWorkflow<string>()({ name: 'clean-up', steps });
+      const definition = defineWorkflow<string>()({ name: 'sleeper', steps, onFailure: cleanUp });
       const cleaning = jobs.handler(cleanUp, async job => {
         await job.step('before', () => void ran.push('cleaning'));
         await job.sleep('pause', '1h');

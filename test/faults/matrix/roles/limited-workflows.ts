@@ -45,8 +45,8 @@ export const role: Role = {
   },
 };
 
-function definitionOf({ defineJob }: App['library'], key: (typeof keys)[number], hasExtraStep: boolean) {
-  return defineJob<null>()({
+function definitionOf({ defineWorkflow }: App['library'], key: (typeof keys)[number], hasExtraStep: boolean) {
+  return defineWorkflow<null>()({
     name: `work.${key}`,
     steps: ['part', 'pause', ...(hasExtraStep ? ['extra'] : [])],
     limit: { key: () => key, concurrency: 1, ordered: key === 'ordered' },

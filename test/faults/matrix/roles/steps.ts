@@ -144,9 +144,9 @@ export async function callOtherSystem(
   return flaw === 'unstorable step' ? '5 €' : undefined;
 }
 
-function workOf({ defineJob }: App['library'], hasExtraStep = false) {
+function workOf({ defineWorkflow }: App['library'], hasExtraStep = false) {
   const steps = ['book', 'call', 'lines', 'members', 'cool-off', 'close', ...(hasExtraStep ? ['extra'] : [])];
-  return defineJob<Payload>()({ name: 'work', steps, signals: { approved: true } });
+  return defineWorkflow<Payload>()({ name: 'work', steps, signals: { approved: true } });
 }
 
 function plainDefinitionsOf({ defineJob }: App['library']) {

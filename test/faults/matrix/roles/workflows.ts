@@ -21,7 +21,7 @@ const doomed = { maxAttempts: 2 };
  */
 export const role: Role = {
   ...steps,
-  name: 'isolated workflows',
+  name: 'entity workflows',
   isSampled: false,
   entities: [trailSchema],
 

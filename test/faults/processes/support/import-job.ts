@@ -1,5 +1,5 @@
 import { defineEntity, p, type EntityManager } from '@mikro-orm/core';
-import { defineJob, jobEntities, type Jobs } from '../../../../src/index.ts';
+import { defineJob, defineWorkflow, jobEntities, type Jobs } from '../../../../src/index.ts';
 import type { TestOrm } from '../../../support/orm.ts';
 
 /** A row that a step writes. It has no unique key, so that a repeated write is visible. */
@@ -18,7 +18,7 @@ export const entities = [
   ...jobEntities,
 ];
 
-export const importJob = defineJob<object>()({
+export const importJob = defineWorkflow<object>()({
   name: 'import',
   maxAttempts: 2,
   retry: { base: 10, cap: 10 },

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { defineJob, PermanentError } from '../../../../src/index.ts';
+import { defineJob, defineWorkflow, PermanentError } from '../../../../src/index.ts';
 import { book, count, record, type Effect, type Em } from './ledger.ts';
 import {
   accountIds,
@@ -33,7 +33,7 @@ const post = defineJob<{ key: string }>()({
   limit: { key: ({ key }) => key, ordered: true },
   ...requeue,
 });
-const pack = defineJob<object>()({
+const pack = defineWorkflow<object>()({
   name: 'pack',
   steps: ['weigh', 'pages', 'parcels', 'pause', 'book'],
   signals: { sealed: true },

@@ -29,7 +29,7 @@ export function featureCounts({ ledger, journal, storedCharges, broker }: Eviden
     'rate limit reached': startsBeyond({ max: tenantLimit.max - 1 }),
     'ordered jobs': total('booked', 'post'),
     steps: total('booked', 'step'),
-    'isolated workflows': total('booked', 'checkout'),
+    workflows: total('booked', 'checkout'),
     'compensated sagas': total('booked', 'checkout.refunded'),
     signals: total('booked', 'signal'),
     'repeated signals': total('booked', 'usage'),

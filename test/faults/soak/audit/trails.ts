@@ -7,7 +7,7 @@ const trailsByKind: Record<string, Record<string, string>> = {
   'checkout.refunded': { order, payment: 'charge receipt refund', stock: '' },
 };
 
-/** Compares the entities of each isolated workflow with those that an undisturbed run leaves. */
+/** Compares the entities of each workflow with those that an undisturbed run leaves. */
 export function trailProblems(ledger: readonly Entry[], trails: readonly Trail[]): string[] {
   const entriesById = new Map(trails.map(({ id, entries }) => [id, entries]));
 

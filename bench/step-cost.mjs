@@ -1,15 +1,15 @@
 /*
- * What a step costs in `defineWorkflow()` (isolated) and in `defineJob({ steps })` (shared): Node's CPU time, statements
- * and heap. SQLite runs in memory, so its own work counts as Node's.
+ * What a workflow's step costs: Node's CPU time, statements and heap. SQLite runs in memory, so its own work counts as
+ * Node's.
  *
- *   npm run bench -- step-modes [--database postgresql|sqlite] [--only Empty] [--rounds 21] [--pages 5000]
+ *   npm run bench -- step-cost [--database postgresql|sqlite] [--only Empty] [--rounds 21] [--pages 5000]
  */
 import os from 'node:os';
 import { parseArgs } from 'node:util';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { startServer } from './database/server.mjs';
-import { defineJob, defineWorkflow, jobEntities, Jobs } from './dist/index.mjs';
+import { defineWorkflow, jobEntities, Jobs } from './dist/index.mjs';
 import { openApplication, Purchase } from './host/application.mjs';
 import { median, quantile, range } from './measure/numbers.mjs';
 import { format, table } from './report/table.mjs';
@@ -27,11 +27,7 @@ if (!['postgresql', 'sqlite'].includes(options.database)) {
 }
 
 const [rowCount, pageSize, warmUpRounds] = [4000, 200, 5];
-const definitions = {
-  shared: defineJob()({ name: 'shared', steps: ['step'] }),
-  isolated: defineWorkflow()({ name: 'isolated', steps: ['step'] }),
-};
-const modes = Object.keys(definitions);
+const workflow = defineWorkflow()({ name: 'workflow', steps: ['step'] });
 const workloads = {
   'Empty step': steps(800, (job, name) => job.step(name, () => 1)),
   'Plain step, one row': steps(200, (job, name, n) => job.step(name, () => change(job.em, n, 1))),
@@ -54,14 +50,14 @@ try {
 
   const rows = [];
   for (const [name, workload] of Object.entries(workloads)) {
-    if (name.includes(options.only)) rows.push([name, ...(await compare(workload))]);
+    if (name.includes(options.only)) rows.push([name, ...(await measure(workload))]);
   }
-  const head = ['shared, µs', 'isolated, µs', 'ratio (quartiles)', 'statements, shared', 'statements, isolated'];
+  const head = ['CPU, µs (quartiles)', 'statements'];
   console.log(`${table([options.database, ...head], rows, 1)}\n`);
 
-  for (const mode of Number(options.pages) > 0 ? modes : []) {
-    const samples = await heapSamples(mode, Number(options.pages));
-    console.log(`Heap after each tenth of ${options.pages} pages, ${mode}: ${samples.map(format).join(', ')} MiB`);
+  if (Number(options.pages) > 0) {
+    const samples = await heapSamples(Number(options.pages));
+    console.log(`Heap after each tenth of ${options.pages} pages: ${samples.map(format).join(', ')} MiB`);
   }
   console.log(`Node ${process.version}, load average (1 min) at the end: ${os.loadavg()[0].toFixed(1)}`);
 } finally {
@@ -86,35 +82,28 @@ async function change(em, n, limit) {
   for (const row of rows) row.total++;
 }
 
-async function compare(workload) {
+async function measure(workload) {
   const rounds = [];
   for (const round of range(warmUpRounds + Number(options.rounds))) {
-    const micros = {};
-    // The order alternates too, so that neither mode always collects the other's garbage.
-    for (const mode of round % 2 === 0 ? modes : modes.toReversed()) {
-      micros[mode] = (await costOf(mode, workload)).micros;
-    }
+    const { micros } = await costOf(workload);
     if (round >= warmUpRounds) rounds.push(micros);
   }
-  const ratios = rounds.map(({ shared, isolated }) => isolated / shared);
 
   // The query log costs CPU, so statements are counted in a run of their own.
-  const counts = [];
   orm.config.getLogger().setDebugMode(['query']);
-  for (const mode of modes) counts.push((await costOf(mode, workload)).statements);
+  const counted = await costOf(workload);
   orm.config.getLogger().setDebugMode(false);
 
   return [
-    ...modes.map(mode => format(median(rounds.map(micros => micros[mode])))),
-    `${format(median(ratios))} (${format(quantile(ratios, 0.25))}–${format(quantile(ratios, 0.75))})`,
-    ...counts.map(format),
+    `${format(median(rounds))} (${format(quantile(rounds, 0.25))}–${format(quantile(rounds, 0.75))})`,
+    format(counted.statements),
   ];
 }
 
-/** Runs one job. Its CPU time includes the end of the attempt, where each mode looks for lost changes. */
-async function costOf(mode, { count, run }) {
+/** Runs one job. Its CPU time includes the end of the attempt, where the executor looks for lost changes. */
+async function costOf({ count, run }) {
   let began, used, sent;
-  const handler = jobs.handler(definitions[mode], async job => {
+  const handler = jobs.handler(workflow, async job => {
     [began, statements] = [process.cpuUsage(), 0];
     await run(job);
     sent = statements;
@@ -122,15 +111,15 @@ async function costOf(mode, { count, run }) {
   const unsubscribe = jobs.events.subscribe(({ event, outcome }) => {
     if (event === 'attempt_settled' && outcome === 'succeeded') used = process.cpuUsage(began);
   });
-  await jobs.submit(definitions[mode].create({}));
+  await jobs.submit(workflow.create({}));
   await jobs.executor({ handlers: [handler] }).runUntilIdle();
   unsubscribe();
-  if (used === undefined) throw new Error(`The job has not succeeded in the ${mode} mode.`);
+  if (used === undefined) throw new Error('The job has not succeeded.');
 
   return { micros: (used.user + used.system) / count, statements: sent / count };
 }
 
-async function heapSamples(mode, count) {
+async function heapSamples(count) {
   setFlagsFromString('--expose-gc');
   const collectGarbage = runInNewContext('gc');
   const samples = [];
@@ -141,6 +130,6 @@ async function heapSamples(mode, count) {
     samples.push(process.memoryUsage().heapUsed / 2 ** 20);
   };
 
-  await costOf(mode, pages(count, page));
+  await costOf(pages(count, page));
   return samples;
 }
