@@ -129,10 +129,9 @@ export class PendingChanges {
   readonly #em: EntityManager;
   readonly #states = new Map<object, { readonly columns: Values; readonly related: readonly object[] } | 'removed'>();
 
-  /** @param detached changed entities outside the identity map */
-  constructor(em: EntityManager, detached: readonly object[]) {
+  constructor(em: EntityManager) {
     this.#em = em;
-    const changed = new Set([...changedIn(em), ...detached]);
+    const changed = new Set(changedIn(em));
     for (const entity of changed) {
       const relations = helper(entity).__meta.relations.filter(
         each => isNew(entity) || isRelationChanged(entity, each),

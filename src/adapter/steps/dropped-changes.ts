@@ -1,10 +1,10 @@
 import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
-import { addedDuringFlush, changedIn, isRemoved } from '../handlers/pending-changes.ts';
+import { addedDuringFlush, isRemoved } from '../handlers/pending-changes.ts';
 import { watchSavepoint } from '../patches/transaction-commands.ts';
 import { deletedBy, isNew } from '../transactions/entity-graph.ts';
 import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
 
-/** The warnings about changes that MikroORM itself drops, in steps of either mode. */
+/** The warnings about changes that MikroORM itself drops. */
 export const droppedChangeWarnings = {
   droppedChanges: {
     event: 'unflushed_work',
@@ -57,22 +57,17 @@ export class HookEntities {
     }
   }
 
-  /**
-   * Returns an entity that a flush has dropped since the last call.
-   *
-   * @param flushedLater an EntityManager whose pending entities may still be written
-   */
-  takeDropped(flushedLater?: EntityManager): object | undefined {
-    const unwritten = [...this.#leftOver].filter(
+  /** Returns an entity that a flush has dropped since the last call. */
+  takeDropped(): object | undefined {
+    const unwritten = [...this.#leftOver].find(
       ([entity, { transaction, collection }]) =>
         isNew(entity) &&
         !(transaction && recordOf(transaction).isRolledBack) &&
         (collection?.contains(entity, false) ?? true),
     );
     this.#leftOver.clear();
-    const pending = new Set(unwritten.length > 0 && flushedLater ? changedIn(flushedLater) : []);
 
-    return unwritten.find(([entity]) => !pending.has(entity))?.[0];
+    return unwritten?.[0];
   }
 }
 

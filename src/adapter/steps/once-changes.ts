@@ -81,14 +81,14 @@ export class OnceChanges {
     const step = this.#step.get();
     if (step === undefined || step.phase === 'stored' || step.comparedEntities > maxComparedEntities) return work();
 
-    const before = step.ems.map(em => new PendingChanges(em, []));
+    const before = step.ems.map(em => new PendingChanges(em));
     for (const em of step.ems) {
       step.comparedEntities += entitiesOf(em).length + em.getUnitOfWork(false).getPersistStack().size;
     }
 
     const value = await work();
     step.ems.forEach((em, index) => {
-      const [entity] = new PendingChanges(em, []).since(before[index]);
+      const [entity] = new PendingChanges(em).since(before[index]);
       if (entity !== undefined) this.#add(step, { key, entity: helper(entity).__meta.className, em });
     });
 

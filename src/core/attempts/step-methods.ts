@@ -6,7 +6,7 @@ import type { BatchCounts, SignalOptions, SignalSchema, StepName, WithSteps } fr
 import type { Submission } from '../job/submission.ts';
 
 /**
- * The methods that a handler's job has if its definition has `steps` or `signals`.
+ * The methods that a handler's job has if its definition is a workflow.
  *
  * Every attempt runs the handler from the top, and a step that is done returns its stored value. Steps are found by
  * name, so each name can be used once per attempt; in a loop, add a suffix: `` `charge:${id}` ``. With its suffix, a name
@@ -83,9 +83,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    * times before `waitForBatch`. A batch has at most 100,000 members.
    *
    * A member must be able to start before its owner has finished. If it has the owner as a parent, has its ordered key,
-   * or is a duplicate of it, a workflow's step rolls back, and the job fails at once with a `StepError`. Shared steps
-   * only log `batch_member_blocked`. So do both modes if the member waits for the owner through other parents, or waits
-   * for an owner of the owner.
+   * or is a duplicate of it, the step rolls back, and the job fails at once with a `StepError`. If the member waits for
+   * the owner through other parents, or waits for an owner of the owner, only `batch_member_blocked` is logged.
    *
    * @returns the ids of the jobs, in the same order
    * @throws StepError outside the transaction of a step, or after the wait for this batch has begun

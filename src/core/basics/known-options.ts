@@ -106,6 +106,11 @@ const ofJobs: Advice = [
 
 const ofDefinitions: Advice = [['delay dedupe', 'Pass it to `create()`.'], ...ofJobs];
 
+const ofWorkflows: Advice = [
+  ['steps signals repeatedSignals onCancel', 'Pass it to `defineWorkflow()`. To convert a `defineJob()`, see "Convert shared steps" in docs/upgrading.md in the package.'],
+  ['entities', 'Remove it, and define a job that has steps with `defineWorkflow()`, where each step loads its own entities: see "Convert shared steps" in docs/upgrading.md in the package.'],
+]; // prettier-ignore
+
 const ofLimits: Advice = [
   ['max duration per', 'Use `limit.rate`, as in `{ max: 10, per: 1000 }`.'],
   ['groupKey id', 'Use `limit.key`, a function that returns the key of a payload.'],
@@ -217,6 +222,7 @@ function adviceForForeign(option: string, known: readonly string[], path: string
     [path.endsWith('rate.'), ofRates],
     [known.join() === 'maxAttempts,retry', ofSteps],
     [known.includes('keep'), known.includes('notBefore') ? ofJobs : ofDefinitions],
+    [known.includes('keep') && !known.includes('notBefore'), ofWorkflows],
     [known.includes('drainTimeout'), ofExecutors],
     [known.includes('clock') && known.includes('trace'), ofInstances],
     [known.includes('cron'), ofSchedules],

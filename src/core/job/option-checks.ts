@@ -224,7 +224,7 @@ export function checkedKeep(keep: unknown, hasSteps = false): Keep {
     throw new InvalidSubmissionError('keep', `be 'everything', 'job' or 'nothing'`, { got: keep });
   }
   if (hasSteps && keep !== 'everything') {
-    throw new InvalidSubmissionError('keep', 'be omitted for a job with `steps` or `signals`', { got: keep });
+    throw new InvalidSubmissionError('keep', 'be omitted for a workflow', { got: keep });
   }
 
   return keep;

@@ -51,10 +51,7 @@ export class StepTransactions {
   }
 
   /** Call in a turn. @param work returns the step to store */
-  async commit(
-    { name, kind }: Pick<Checkpoint, 'name' | 'kind'>,
-    work: (em: unknown) => Promise<Checkpoint>,
-  ): Promise<Checkpoint | Suspension> {
+  async commit(name: string, work: (em: unknown) => Promise<Checkpoint>): Promise<Checkpoint | Suspension> {
     const { run, mode, sequence, history, checkpoints } = this.#parts;
     const signal = run.beginTransaction();
     let batches: readonly Checkpoint[] = [];
@@ -62,7 +59,6 @@ export class StepTransactions {
     try {
       const { step } = await mode.transaction({
         name,
-        isPage: kind === 'cursor',
         signal,
         work: em => this.#work(em, work),
         checkpoint: async (store, { step, members, after }) => {

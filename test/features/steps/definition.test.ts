@@ -2,24 +2,27 @@ import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineJob, defineWorkflow, InvalidOptionError, InvalidSubmissionError } from '../../../src/index.ts';
 
-const define = (options: object) => defineJob<null>()({ name: 'order', ...options });
-const undo = define({ name: 'undo' });
+const define = (options: object) => defineWorkflow<null>()({ name: 'order', ...options });
+const undo = defineJob<null>()({ name: 'undo' });
 const long = 'x'.repeat(121);
 
-test('a definition with either option has both fields, and any other has neither', () => {
+test('a workflow has both `steps` and `signals`, and a job has neither', () => {
   const approved = z.string();
 
-  expect(defineJob({ name: 'a', schema: z.null(), steps: ['one'] })).toMatchObject({ steps: ['one'], signals: {} });
+  expect(defineWorkflow({ name: 'a', schema: z.null(), steps: ['one'] })).toMatchObject({
+    steps: ['one'],
+    signals: {},
+  });
   expect(define({ signals: { approved } })).toMatchObject({ steps: [], signals: { approved } });
   expect(define({ steps: [], result: true })).toMatchObject({ steps: [], signals: {}, result: true });
-  expect(define({ steps: undefined, signals: undefined })).not.toHaveProperty('steps');
-  expect(define({})).not.toHaveProperty('signals');
+  expect(undo).not.toHaveProperty('steps');
+  expect(undo).not.toHaveProperty('signals');
 });
 
 test('later changes to the options have no effect', () => {
   const steps = ['one'];
   const signals: Record<string, true> = { go: true };
-  const definition = defineJob<null>()({ name: 'a', steps, signals });
+  const definition = defineWorkflow<null>()({ name: 'a', steps, signals });
 
   steps.push('two');
   signals.stop = true;
@@ -28,31 +31,21 @@ test('later changes to the options have no effect', () => {
   expect([definition.steps, definition.signals].every(Object.isFrozen)).toBe(true);
 });
 
-test('a job with steps is requeued after an interruption, unless an option says otherwise', () => {
-  const holding = defineJob.withDefaults({ onInterrupt: 'hold' });
+test('a workflow is requeued after an interruption, unless an option says otherwise', () => {
+  const holding = defineWorkflow.withDefaults({ onInterrupt: 'hold' });
 
   expect(define({ steps: ['one'] }).create(null).onInterrupt).toBe('requeue');
   expect(define({ signals: { go: true } }).create(null).onInterrupt).toBe('requeue');
-  expect(define({}).create(null).onInterrupt).toBe('hold');
+  expect(undo.create(null).onInterrupt).toBe('hold');
   expect(define({ steps: ['one'], onInterrupt: 'hold' }).create(null).onInterrupt).toBe('hold');
   expect(holding<null>()({ name: 'a', steps: ['one'] }).create(null).onInterrupt).toBe('hold');
-});
-
-test("a shared `keep` doesn't apply to a job with steps", () => {
-  const defineLean = defineJob.withDefaults({ keep: 'nothing' }).withDefaults({ queue: 'mail' });
-
-  expect(defineLean<null>()({ name: 'a', steps: [] }).create(null)).toMatchObject({
-    keep: 'everything',
-    queue: 'mail',
-  });
-  expect(defineLean<null>()({ name: 'a' }).create(null).keep).toBe('nothing');
 });
 
 test.each(['job', 'nothing'] as const)("a submission can't have `keep: '%s'`", keep => {
   const create = () => define({ signals: { go: true } }).create(null, { keep });
 
   expect(create).toThrow(InvalidSubmissionError);
-  expect(create).toThrow('`keep` must be omitted for a job with `steps` or `signals`');
+  expect(create).toThrow('`keep` must be omitted for a workflow');
 });
 
 test.each<[title: string, options: object, message: string]>([
@@ -70,7 +63,7 @@ test.each<[title: string, options: object, message: string]>([
   ['a signal with a suffix', { signals: { 'go:1': true } }, 'add the suffix where you use it'],
   ['a signal without a schema', { signals: { go: false } }, '`signals.go` must be `true` or a Standard Schema'],
   ['a signal with the name of a step', { steps: ['go'], signals: { go: true } }, "`steps` lists too, got 'go'"],
-  ['`keep`', { steps: ['one'], keep: 'job' }, '`keep` must be omitted for a job with `steps` or `signals`'],
+  ['`keep`', { steps: ['one'], keep: 'job' }, '`keep` must be omitted for a workflow'],
   [
     'a string for the repeated signals',
     { signals: { go: true }, repeatedSignals: 'go' },
@@ -108,42 +101,33 @@ test.each<[title: string, options: object, message: string]>([
 ])('%s is refused', (_, options, message) => {
   expect(() => define(options)).toThrow(InvalidOptionError);
   expect(() => define(options)).toThrow(message);
-  expect(() => defineWorkflow<null>()({ name: 'order', ...options })).toThrow(message);
 });
 
-test('`onCancel` is refused for a job without steps', () => {
-  expect(() => define({ onCancel: undo })).toThrow('`onCancel` must be omitted in a job without steps');
-});
-
-describe('the option `entities`', () => {
-  const defineLegacy = defineJob.withDefaults({ entities: 'legacy' }).withDefaults({ queue: 'mail' });
-
-  test("marks only a definition with steps and 'legacy'", () => {
-    expect(define({ steps: ['one'], entities: 'legacy' })).toMatchObject({ entities: 'legacy' });
-    expect(defineLegacy<null>()({ name: 'a', steps: ['one'] }).entities).toBe('legacy');
-    expect(defineLegacy<null>()({ name: 'a', steps: ['one'], entities: 'shared' })).not.toHaveProperty('entities');
-    expect(defineLegacy<null>()({ name: 'a' })).not.toHaveProperty('entities');
-  });
-
-  test.each(['isolated', 'Legacy', null, true])("can't be %p", entities => {
-    const message = "`entities` must be 'shared' or 'legacy' (for isolated steps, use `defineWorkflow()`)";
-
-    expect(() => define({ steps: ['one'], entities })).toThrow(message);
-    expect(() => defineJob.withDefaults({ entities: entities as never })).toThrow(message);
-  });
-
-  test.each(['shared', 'legacy', 'isolated' as never] as const)('is refused by defineWorkflow() as %p', entities => {
-    for (const call of [
-      () => defineWorkflow()({ name: 'a', entities }),
-      () => defineWorkflow({ name: 'a', schema: z.null(), steps: ['one'], entities }),
-      () => defineWorkflow.withDefaults({ entities }),
-      () => defineWorkflow.withDefaults({}).withDefaults({ entities }),
-      () => defineWorkflow.withDefaults({})()({ name: 'a', entities }),
-    ]) {
+describe.each([
+  ['alone', defineJob],
+  ['with defaults', defineJob.withDefaults({ queue: 'mail' }).withDefaults({ priority: 1 })],
+])('defineJob() %s', (_, job) => {
+  test.each<[string, unknown]>([
+    ['steps', ['one']],
+    ['steps', []],
+    ['signals', { go: true }],
+    ['repeatedSignals', ['go']],
+    ['onCancel', undo],
+  ])('refuses `%s` in each of its forms, and names defineWorkflow()', (option, value) => {
+    for (const call of callsOf(job, { [option]: value })) {
       expect(call).toThrow(InvalidOptionError);
-      expect(call).toThrow('`entities` must be omitted in `defineWorkflow()`');
+      expect(call).toThrow(`Unknown option \`${option}\`. Pass it to \`defineWorkflow()\`.`);
     }
   });
+});
+
+test.each(['shared', 'legacy'])("`entities: '%s'` is refused everywhere, with what to do instead", entities => {
+  const defines = [defineJob, defineWorkflow, defineJob.withDefaults({}), defineWorkflow.withDefaults({})];
+
+  for (const call of defines.flatMap(each => callsOf(each, { entities }))) {
+    expect(call).toThrow(InvalidOptionError);
+    expect(call).toThrow(/^Unknown option `entities`. Remove it, .* `defineWorkflow\(\)`/);
+  }
 });
 
 describe('defineWorkflow()', () => {
@@ -154,21 +138,21 @@ describe('defineWorkflow()', () => {
   test.each([
     ['alone', defineWorkflow],
     ['with defaults', chained],
-  ])('isolates the steps in each of its forms, %s', (_, workflow) => {
+  ])('defines a workflow in each of its forms, %s', (_, workflow) => {
     const options = { name: 'a', steps: ['one'] } as const;
-    const isolated = { ...options, signals: {}, entities: 'isolated' };
+    const fields = { ...options, signals: {} };
     const result = z.string();
 
-    expect(workflow<null>()(options)).toMatchObject(isolated);
-    expect(workflow<null, string>()({ ...options, result: true })).toMatchObject({ ...isolated, result: true });
-    expect(workflow({ ...options, schema: z.null() })).toMatchObject(isolated);
-    expect(workflow({ ...options, schema: z.null(), result })).toMatchObject({ ...isolated, result });
+    expect(workflow<null>()(options)).toMatchObject(fields);
+    expect(workflow<null, string>()({ ...options, result: true })).toMatchObject({ ...fields, result: true });
+    expect(workflow({ ...options, schema: z.null() })).toMatchObject(fields);
+    expect(workflow({ ...options, schema: z.null(), result })).toMatchObject({ ...fields, result });
     expect(workflow()({ name: 'a', signals: { go: true } })).toMatchObject({
-      ...isolated,
+      ...fields,
       steps: [],
       signals: { go: true },
     });
-    expect(workflow()({ name: 'a' })).toMatchObject({ ...isolated, steps: [] });
+    expect(workflow()({ name: 'a' })).toMatchObject({ ...fields, steps: [] });
   });
 
   test.each([{ steps: ['one'] }, {}])('applies all defaults but `keep` to %j', options => {
@@ -191,3 +175,14 @@ describe('defineWorkflow()', () => {
     expect(call).toThrow(message);
   });
 });
+
+/** Passes the options to both forms of `definer`, and to its `withDefaults()`. */
+function callsOf(definer: typeof defineJob | typeof defineWorkflow, options: object): Array<() => unknown> {
+  const job = definer as typeof defineJob;
+
+  return [
+    () => job()({ name: 'a', ...options }),
+    () => job({ name: 'a', schema: z.null(), ...options }),
+    () => job.withDefaults(options),
+  ];
+}

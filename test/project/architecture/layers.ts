@@ -100,10 +100,8 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core'],
   ),
-  // The two step modes, neither of which imports the other.
   folder('adapter/steps', ofStepModes, ['@mikro-orm/core', 'node:util']),
   folder('adapter/steps/isolated', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
-  folder('adapter/steps/shared', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder(
     'adapter/environments',
     [
@@ -113,7 +111,6 @@ export const layers: readonly Layer[] = [
       'adapter/connection',
       'adapter/store',
       'adapter/steps/isolated',
-      'adapter/steps/shared',
     ],
     ['@mikro-orm/core'],
   ),

@@ -34,7 +34,6 @@ const queueColumns = columnsOf('queue', ['name', 'paused', 'max_running']);
 export const mysqlDialect: SqlDialect = {
   transactionOptions: Object.freeze({ isolationLevel: IsolationLevel.READ_COMMITTED }),
   hasOneWriter: false,
-  takesSnapshotAtFirstRead: true,
   hasNotifications: false,
   pollIntervalMs: 500,
   inlineValue,

@@ -21,11 +21,11 @@ export class CaughtRollbacks {
 
   /** A flush of the step's own EntityManager includes all its changes, so none counts as an earlier one. */
   started(transaction: EntityManager): void {
-    if (transaction !== this.#em) this.#atStart.set(transaction, new PendingChanges(this.#em, []));
+    if (transaction !== this.#em) this.#atStart.set(transaction, new PendingChanges(this.#em));
   }
 
   rolledBack(transaction: EntityManager): void {
-    const [before, now] = [this.#atStart.get(transaction), new PendingChanges(this.#em, [])];
+    const [before, now] = [this.#atStart.get(transaction), new PendingChanges(this.#em)];
     const [earlier, pending] = [new Set(before?.entities), new Set(now.entities)];
     // MikroORM marks an entity as written with its statement, and a rollback doesn't undo that.
     const lost = entitiesOf(transaction).filter(entity => earlier.has(entity) && !pending.has(entity));
@@ -48,7 +48,7 @@ export class CaughtRollbacks {
       return undefined;
     }
 
-    const now = new PendingChanges(this.#em, []);
+    const now = new PendingChanges(this.#em);
     const pending = new Set(now.entities);
     const held = new Set([...entitiesOf(this.#em), ...this.#em.getUnitOfWork(false).getPersistStack()]);
     const remaining = [...this.#affected].filter(([entity, wasPending]) => {

@@ -180,7 +180,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     const [parent, ...otherParents] = shared.map(em => this.#observed(em));
 
     return this.#parts.inForks(parent as Em, otherParents, async () => {
-      this.#tenants.beforeIsolatedStep(name, shared);
+      this.#tenants.beforeStep(name, shared);
       const [em, ...others] = currentEms(this.#parts);
       const scope = new StepScope(name, em as Em, others);
       const checkForeign = this.#owners.watchDuring(name);
