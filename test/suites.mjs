@@ -46,7 +46,7 @@ const onlyOn = {
     'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running|signals)',
     'opentelemetry/(messages|prometheus|spans)',
     'features/steps/(attempts|final-failures|once-changes|once-cut-short|refusals|replay|soft-deletes)',
-    'features/steps/(isolated/refusals|random-entities|random-workflows)',
+    'features/steps/(entity-refusals|random-entities|random-workflows)',
     'testing/replay',
   ),
   postgresql: filesAt(
@@ -145,7 +145,7 @@ const onMysql = {
         'features/recurring/edits',
         'relay/(outbox-store(-busy-keys)?|resend-sent)',
         'released/data',
-        'features/steps/(blocked-members|cancel-privileges|cancelled-members|isolated/commits|repeated-signals|store-contract)',
+        'features/steps/(blocked-members|cancel-privileges|cancelled-members|commits|repeated-signals|store-contract)',
         'unit-of-work/(consume|prune|request-context)',
       ),
     ],

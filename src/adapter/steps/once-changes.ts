@@ -2,7 +2,7 @@ import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/cor
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { PendingChanges } from '../handlers/pending-changes.ts';
 import { entitiesOf } from '../transactions/entity-graph.ts';
-import type { ModeParts } from './mode-parts.ts';
+import type { ModeParts } from './attempt-parts.ts';
 
 type Parts = Pick<ModeParts<EntityManager>, 'attempt' | 'logger'>;
 

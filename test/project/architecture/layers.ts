@@ -101,17 +101,9 @@ export const layers: readonly Layer[] = [
     ['@mikro-orm/core'],
   ),
   folder('adapter/steps', ofStepModes, ['@mikro-orm/core', 'node:util']),
-  folder('adapter/steps/isolated', [...ofStepModes, 'adapter/steps'], ['@mikro-orm/core']),
   folder(
     'adapter/environments',
-    [
-      ...ofStepModes,
-      'adapter/sql',
-      'adapter/silence',
-      'adapter/connection',
-      'adapter/store',
-      'adapter/steps/isolated',
-    ],
+    [...ofStepModes, 'adapter/sql', 'adapter/silence', 'adapter/connection', 'adapter/store', 'adapter/steps'],
     ['@mikro-orm/core'],
   ),
   file('adapter/mikro-orm-adapter.ts', ['core', 'admin', 'adapter'], ['type @mikro-orm/core']),

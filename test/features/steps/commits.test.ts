@@ -1,12 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { UniqueConstraintViolationException, type EventSubscriber } from '@mikro-orm/core';
-import { StepError, StepFailedError } from '../../../../src/index.ts';
-import { untilBlocked } from '../../../support/lock-waits.ts';
-import { mikroOrmMajor } from '../../../support/orm.ts';
-import { until } from '../../../support/until.ts';
-import { fail } from '../flow.ts';
-import { Notice } from '../shop-model.ts';
-import { forEachShop, run, workflow, type Workflow } from './workflow.ts';
+import { StepError, StepFailedError } from '../../../src/index.ts';
+import { untilBlocked } from '../../support/lock-waits.ts';
+import { mikroOrmMajor } from '../../support/orm.ts';
+import { until } from '../../support/until.ts';
+import { fail } from './flow.ts';
+import { Notice } from './shop-model.ts';
+import { forEachShop, run, workflow, type Workflow } from './shop-workflow.ts';
 
 const create = (job: Workflow, id: number) => void job.em.create(Notice, { id, amount: 0 });
 const subscribe = (job: Workflow, subscriber: EventSubscriber) =>

@@ -1,5 +1,5 @@
 import { helper } from '@mikro-orm/core';
-import { listedName, permanentStepError, type StepError } from '../../../core/job/steps.ts';
+import { listedName, permanentStepError, type StepError } from '../../core/job/steps.ts';
 
 /** Stands for the final transaction where a step's name is expected. No step can have it, because of its space. */
 export const finalTransaction = 'final transaction';

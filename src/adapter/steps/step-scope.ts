@@ -1,8 +1,8 @@
 import type { EntityManager, FlushEventArgs } from '@mikro-orm/core';
-import type { StepError } from '../../../core/job/steps.ts';
-import { forgetDeleted, unschedule } from '../../patches/entity-state.ts';
-import { deletedBy } from '../../transactions/entity-graph.ts';
-import { HookEntities } from '../dropped-changes.ts';
+import type { StepError } from '../../core/job/steps.ts';
+import { forgetDeleted, unschedule } from '../patches/entity-state.ts';
+import { deletedBy } from '../transactions/entity-graph.ts';
+import { HookEntities } from './dropped-changes.ts';
 import type { CaughtRollbacks } from './caught-rollbacks.ts';
 import { Owner } from './entity-owners.ts';
 import { leftOpen } from './refusals.ts';

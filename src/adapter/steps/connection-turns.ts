@@ -1,4 +1,4 @@
-import { settlesWithin } from '../../../core/loops/waiting.ts';
+import { settlesWithin } from '../../core/loops/waiting.ts';
 
 /** Most transactions end within this time. Waiting for them avoids deadlocks between the steps of one job. */
 const patienceMs = 250;

@@ -1,13 +1,13 @@
 import { expect, test } from '@jest/globals';
 import { raw, RequestContext } from '@mikro-orm/core';
-import { AmbientTransactionError } from '../../../../src/index.ts';
-import { testJobs } from '../../../../src/testing/index.ts';
-import { mikroOrmMajor } from '../../../support/orm.ts';
-import { until } from '../../../support/until.ts';
-import { fail, ignore } from '../flow.ts';
-import { Cart, Line, Notice, NoticeCopy, Tag } from '../shop-model.ts';
-import type { Em } from '../support.ts';
-import { cartOf, forEachShop, run, workflow, type Workflow } from './workflow.ts';
+import { AmbientTransactionError } from '../../../src/index.ts';
+import { testJobs } from '../../../src/testing/index.ts';
+import { mikroOrmMajor } from '../../support/orm.ts';
+import { until } from '../../support/until.ts';
+import { fail, ignore } from './flow.ts';
+import { Cart, Line, Notice, NoticeCopy, Tag } from './shop-model.ts';
+import type { Em } from './support.ts';
+import { cartOf, forEachShop, run, workflow, type Workflow } from './shop-workflow.ts';
 
 const increment = async (em: Em, id = 1) => void (await em.findOneOrFail(Tag, id)).amount++;
 const succeeded = { state: 'succeeded', errors: [], warnings: [] };

@@ -1,10 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
-import { StepError } from '../../../../src/index.ts';
-import { until } from '../../../support/until.ts';
-import { fail, ignore } from '../flow.ts';
-import { Cart, Line, Notice, Remark, Tag } from '../shop-model.ts';
-import type { Em } from '../support.ts';
-import { cartOf, forEachShop, run, workflow, type Workflow } from './workflow.ts';
+import { StepError } from '../../../src/index.ts';
+import { until } from '../../support/until.ts';
+import { fail, ignore } from './flow.ts';
+import { Cart, Line, Notice, Remark, Tag } from './shop-model.ts';
+import type { Em } from './support.ts';
+import { cartOf, forEachShop, run, workflow, type Workflow } from './shop-workflow.ts';
 
 type Work = (em: Em) => unknown;
 

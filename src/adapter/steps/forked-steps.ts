@@ -5,18 +5,18 @@ import {
   type EntityProperty,
   type EventSubscriber,
 } from '@mikro-orm/core';
-import type { PlainStep, StepMode, StepTransaction, Transactional } from '../../../core/contracts/step-environment.ts';
-import { StepError, type Checkpoint } from '../../../core/job/steps.ts';
-import { AsyncVariable } from '../../../core/loops/async-context.ts';
-import { changedIn, collectionAtRisk, hasUnflushed, removedIn } from '../../handlers/pending-changes.ts';
-import { rawValues } from '../../handlers/settled-transaction.ts';
-import { HeldConnections } from '../../patches/held-connections.ts';
-import { beforeManyToManyLoad } from '../../patches/many-to-many-loads.ts';
-import { entitiesOf } from '../../transactions/entity-graph.ts';
-import { BranchTenants } from '../branch-tenants.ts';
-import { collectionFields, droppedChangeWarnings } from '../dropped-changes.ts';
-import { currentEms, type ModeParts } from '../mode-parts.ts';
-import { OnceChanges } from '../once-changes.ts';
+import type { PlainStep, StepMode, StepTransaction, Transactional } from '../../core/contracts/step-environment.ts';
+import { StepError, type Checkpoint } from '../../core/job/steps.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { changedIn, collectionAtRisk, hasUnflushed, removedIn } from '../handlers/pending-changes.ts';
+import { rawValues } from '../handlers/settled-transaction.ts';
+import { HeldConnections } from '../patches/held-connections.ts';
+import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
+import { entitiesOf } from '../transactions/entity-graph.ts';
+import { BranchTenants } from './branch-tenants.ts';
+import { collectionFields, droppedChangeWarnings } from './dropped-changes.ts';
+import { currentEms, type ModeParts } from './attempt-parts.ts';
+import { OnceChanges } from './once-changes.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
 import { hasHiddenChanges } from './hidden-changes.ts';

@@ -1,8 +1,8 @@
 import { beforeEach } from '@jest/globals';
-import { defineWorkflow, type JobOf } from '../../../../src/index.ts';
-import type { CreateOptions, Driver } from '../../../support/orm.ts';
-import { Cart, resetShop, shopRows, shopSchemas } from '../shop-model.ts';
-import { forEachDatabase, type Em, type StepWorld } from '../support.ts';
+import { defineWorkflow, type JobOf } from '../../../src/index.ts';
+import type { CreateOptions, Driver } from '../../support/orm.ts';
+import { Cart, resetShop, shopRows, shopSchemas } from './shop-model.ts';
+import { forEachDatabase, type Em, type StepWorld } from './support.ts';
 
 export const workflow = defineWorkflow<null>()({
   name: 'workflow',
