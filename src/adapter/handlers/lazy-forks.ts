@@ -94,7 +94,7 @@ export class LazyForks extends Map<string, EntityManager> {
   }
 }
 
-/** The EntityManager forks of one job handler run, or of one isolated step. `run()` leaves any inherited `TransactionContext`. */
+/** The EntityManager forks of one job handler run, or of one step. `run()` leaves any inherited `TransactionContext`. */
 export class HandlerForks<Em extends EntityManager> extends LazyForks implements LazyEm<Em> {
   handlerEnded?: () => void;
   /** False once the handler has ended. Async work that it started still has this context afterwards. */

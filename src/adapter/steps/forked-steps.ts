@@ -15,7 +15,7 @@ import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
 import { entitiesOf } from '../transactions/entity-graph.ts';
 import { BranchTenants } from './branch-tenants.ts';
 import { collectionFields, droppedChangeWarnings } from './dropped-changes.ts';
-import { currentEms, type ModeParts } from './attempt-parts.ts';
+import { currentEms, type AttemptParts } from './attempt-parts.ts';
 import { OnceChanges } from './once-changes.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
@@ -23,11 +23,6 @@ import { hasHiddenChanges } from './hidden-changes.ts';
 import * as refusals from './refusals.ts';
 import { StepCommits } from './step-commits.ts';
 import { StepScope, watchTransactions } from './step-scope.ts';
-
-interface IsolatedParts<Em> extends ModeParts<Em> {
-  /** Runs `work` in a new request context, with an empty fork of each of these. */
-  readonly inForks: <T>(em: Em, others: readonly EntityManager[], work: () => Promise<T>) => Promise<T>;
-}
 
 const warnings = {
   ...droppedChangeWarnings,
@@ -49,11 +44,11 @@ const warnings = {
 const maxOtherForks = 4;
 
 /**
- * The mode of `defineWorkflow()`. Each step, page and final transaction runs in its own fork and request context, so it
- * finds the same empty identity map whether or not the attempt was resumed.
+ * Runs each step, page and final transaction of a workflow in its own fork and request context, so that it finds
+ * the same empty identity map whether or not the attempt was resumed.
  */
-export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
-  readonly #parts: IsolatedParts<Em>;
+export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
+  readonly #parts: AttemptParts<Em>;
   readonly #scope = new AsyncVariable<StepScope>();
   readonly #tenants: BranchTenants;
   readonly #once: OnceChanges;
@@ -82,7 +77,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   };
 
   /** Call in the handler's request context. */
-  constructor(parts: IsolatedParts<Em>) {
+  constructor(parts: AttemptParts<Em>) {
     this.#parts = parts;
     this.#tenants = new BranchTenants(parts);
     this.#once = new OnceChanges(parts);
@@ -102,7 +97,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   step(step: PlainStep): Promise<Checkpoint> {
-    return this.#isolated(step.name, (scope, check) =>
+    return this.#inScope(step.name, (scope, check) =>
       this.#once.duringStep(step.name, [scope.em, ...scope.others], returned =>
         this.#runAndStore(scope, step, returned, check),
       ),
@@ -110,7 +105,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
-    return this.#isolated(step.name, ({ em }, check) => this.#commits.transaction(em, step, check));
+    return this.#inScope(step.name, ({ em }, check) => this.#commits.transaction(em, step, check));
   }
 
   async complete<T>(transactional: Transactional, work: (em: Em) => Promise<T>): Promise<T> {
@@ -118,7 +113,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (this.#hasOpenTransaction()) return transactional(em => work(em as Em));
 
     this.beforeCall(refusals.finalTransaction);
-    return this.#isolated(refusals.finalTransaction, (_, check) =>
+    return this.#inScope(refusals.finalTransaction, (_, check) =>
       transactional(
         em => work(em as Em),
         async () => check(),
@@ -175,7 +170,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   /** @param work calls `check` after its last flush, and before its checkpoint */
-  #isolated<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
+  #inScope<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
     const shared = currentEms(this.#parts);
     const [parent, ...otherParents] = shared.map(em => this.#observed(em));
 
@@ -201,7 +196,7 @@ export class IsolatedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   /**
-   * Returns `em`, or a fork of it, with this mode's subscribers. The handler's event manager has them already. Any other
+   * Returns `em`, or a fork of it, with the subscribers that follow steps. The handler's event manager has them already. Any other
    * may be shared with the whole application, so it is cloned first.
    */
   #observed(em: EntityManager): EntityManager {

@@ -2,9 +2,9 @@ import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/cor
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { PendingChanges } from '../handlers/pending-changes.ts';
 import { entitiesOf } from '../transactions/entity-graph.ts';
-import type { ModeParts } from './attempt-parts.ts';
+import type { AttemptParts } from './attempt-parts.ts';
 
-type Parts = Pick<ModeParts<EntityManager>, 'attempt' | 'logger'>;
+type Parts = Pick<AttemptParts<EntityManager>, 'attempt' | 'logger'>;
 
 interface WatchedStep {
   readonly name: string;

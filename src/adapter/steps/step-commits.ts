@@ -3,18 +3,18 @@ import { CommitFailed, Refused, type StepTransaction } from '../../core/contract
 import { isPermanentStepError, type Checkpoint } from '../../core/job/steps.ts';
 import { takeOverRemovals } from '../handlers/inherited-removals.ts';
 import { isNew } from '../transactions/entity-graph.ts';
-import type { ModeParts } from './attempt-parts.ts';
+import type { AttemptParts } from './attempt-parts.ts';
 import { ConnectionTurns } from './connection-turns.ts';
 import { persistedDetached } from './hidden-changes.ts';
 
-/** Writes the checkpoints of isolated steps with their changes. Each `check` runs after the flush, and may throw. */
+/** Writes the checkpoints of steps with their changes. Each `check` runs after the flush, and may throw. */
 export class StepCommits<Em extends EntityManager> {
-  readonly #parts: ModeParts<Em>;
+  readonly #parts: AttemptParts<Em>;
   readonly #turns: ConnectionTurns;
   /** Checkpoints for the transaction that holds the only connection. Its callback may be awaiting their steps. */
   readonly #joined: Checkpoint[] = [];
 
-  constructor(parts: ModeParts<Em>) {
+  constructor(parts: AttemptParts<Em>) {
     this.#parts = parts;
     this.#turns = new ConnectionTurns(parts.hasOneConnection ? null : parts.em.getDriver());
   }

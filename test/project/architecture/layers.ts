@@ -21,7 +21,7 @@ const ofBrokers = [
   'transports/broker.ts',
 ];
 
-const ofStepModes = ['core', 'adapter/transactions', 'adapter/patches', 'adapter/handlers'];
+const ofSteps = ['core', 'adapter/transactions', 'adapter/patches', 'adapter/handlers'];
 
 /**
  * The layers, lowest first: each imports only from those above it in this list. A file belongs to the layer whose path
@@ -100,10 +100,10 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core'],
   ),
-  folder('adapter/steps', ofStepModes, ['@mikro-orm/core', 'node:util']),
+  folder('adapter/steps', ofSteps, ['@mikro-orm/core', 'node:util']),
   folder(
     'adapter/environments',
-    [...ofStepModes, 'adapter/sql', 'adapter/silence', 'adapter/connection', 'adapter/store', 'adapter/steps'],
+    [...ofSteps, 'adapter/sql', 'adapter/silence', 'adapter/connection', 'adapter/store', 'adapter/steps'],
     ['@mikro-orm/core'],
   ),
   file('adapter/mikro-orm-adapter.ts', ['core', 'admin', 'adapter'], ['type @mikro-orm/core']),
