@@ -46,7 +46,7 @@ const onlyOn = {
     'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running|signals)',
     'opentelemetry/(messages|prometheus|spans)',
     'features/steps/(attempts|final-failures|once-changes|once-cut-short|refusals|replay|soft-deletes)',
-    'features/steps/(entity-refusals|random-entities|random-workflows)',
+    'features/steps/(entity-changes|entity-refusals|random-entities|random-workflows)',
     'testing/replay',
   ),
   postgresql: filesAt(
@@ -101,7 +101,7 @@ const aboveTheDriver = filesAt(
   'adapter/(rolled-back-changes|transaction-boundary)',
   'brokers/replays',
   'features/dedupe/rules',
-  'features/steps/(branch-tenants|deployments)',
+  'features/steps/(branch-tenants|deployments|entity-changes)',
 );
 
 /** By MikroORM's major. The two servers share a dialect, so most files run on one of them. */

@@ -59,6 +59,32 @@ export function definitions(): void {
   defineJob.withDefaults({ steps: ['one'] });
 }
 
+/** The options are in variables, which TypeScript doesn't check for excess properties. */
+export function onlyForWorkflows(): void {
+  const withSteps = { name: 'a', schema: z.null(), steps: ['one'] } as const;
+  const withSignals = { name: 'a', signals: { go: true } } as const;
+  const withRepeats = { name: 'a', repeatedSignals: [] } as const;
+  const withOnCancel = { name: 'a', onCancel: onlySignals } as const;
+  const withEntities = { name: 'a', queue: 'q', entities: 'legacy' } as const;
+
+  // @ts-expect-error only a workflow has steps
+  defineJob(withSteps);
+  // @ts-expect-error only a workflow has steps
+  defineJob.withDefaults({})<null>()(withSteps);
+  // @ts-expect-error only a workflow has signals
+  defineJob<null>()(withSignals);
+  // @ts-expect-error only a workflow has signals
+  defineJob<null>()(withRepeats);
+  // @ts-expect-error only a workflow has a cancel job
+  defineJob<null>()(withOnCancel);
+  // @ts-expect-error there is no such option
+  defineJob<null>()(withEntities);
+  // @ts-expect-error there is no such option
+  defineWorkflow<null>()(withEntities);
+  // @ts-expect-error there is no such option
+  defineJob.withDefaults(withEntities);
+}
+
 export function handlers(id: number): void {
   const { pg } = makeJobs();
   const handler = pg.handler(fulfil, async job => {

@@ -6,7 +6,7 @@ import { Sequence } from './sequence.ts';
 
 // The default seeds are chosen so that together they reach all that is `required`. `SEQUENCES=500` runs 500 seeds instead,
 // starting at `FIRST_SEED` or 1. `OPERATIONS` sets their length, and `-t 'seed 8$'` selects one.
-const defaultSeeds = [40, 197, 234, 285, 304, 417, 439, 460];
+const defaultSeeds = [40, 154, 234, 304, 417, 439, 460];
 const defaultOperations = 120;
 const { SEQUENCES, FIRST_SEED = 1, OPERATIONS = defaultOperations } = process.env;
 const seeds = SEQUENCES

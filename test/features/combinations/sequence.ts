@@ -311,9 +311,13 @@ export class Sequence {
 
 /** `stageBatch()` refuses such a member with a rollback, which the memory store can't do. */
 function waitsForOwner(member: Submission, { key, type, first, job }: Entry): boolean {
+  // A duplicate stands for a stored job, which may have the other key.
+  const mayHaveKey =
+    member.limitKey === job!.limitKey || (member.dedupe != null && member.limitKey?.startsWith('ordered'));
+
   return (
     member.after.includes(key.id) ||
-    (type.limit === 'ordered' && member.limitKey === job!.limitKey) ||
+    (type.limit === 'ordered' && mayHaveKey === true) ||
     (member.name === first.name && member.dedupe != null && first.dedupe != null)
   );
 }
