@@ -177,7 +177,7 @@ forEachDatabase(
           job =>
             unit(job, async em => {
               const cart = await em.findOneOrFail(Cart, 1, { populate: ['lines'] });
-              const add = (id: number) => cart.lines.add(Object.assign(new Line(), { id }));
+              const add = (id: number) => cart.lines.add(em.create(Line, { id } as Line, { persist: false }));
               const afterCreate = ({ entity }: { entity: Line }) => void (entity.id === 10 && add(11));
               em.getEventManager().registerSubscriber({ afterCreate } as object);
               add(10);
