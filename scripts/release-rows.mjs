@@ -1,12 +1,12 @@
 // What a shop leaves in its database when its process is killed: rows in every state. For scripts/keep-release.mjs.
 import { setTimeout as wait } from 'node:timers/promises';
-import { defineJob, Jobs, PermanentError, SnoozeError } from '../dist/index.mjs';
+import { defineJob, defineWorkflow, Jobs, PermanentError, SnoozeError } from '../dist/index.mjs';
 import { nats } from '../dist/nats.mjs';
 import { rawServers } from '../test/brokers/support/raw-queues.ts';
 
 export const shop = 'shop/Zürich 🛍';
 const work = defineJob()({ name: 'order.work', retry: { base: '5m', jitter: 0 } });
-const signalled = defineJob()({ name: 'order.work', signals: { decision: true } });
+const signalled = defineWorkflow()({ name: 'order.work', signals: { decision: true } });
 const careful = defineJob()({
   name: 'order.work',
   version: '2',

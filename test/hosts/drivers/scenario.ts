@@ -29,9 +29,7 @@ export async function runScenario(library: typeof Library, orm: Pick<MikroORM, '
   const jobs = new Jobs({ orm, logger: { info: () => {}, warn: log, error: log } });
   const options = { maxAttempts: 2, retry: { base: 1 } };
   const charge = defineJob<string>()({ ...options, name: 'charge', limit: { concurrency: 1 } });
-  const shipping = { ...options, name: 'ship', queue: 'shipping', steps: ['pack', 'label'] } as const;
-  const shipShared = defineJob<string>()(shipping);
-  const ship = defineWorkflow<string>()({ ...shipping, version: '2' });
+  const ship = defineWorkflow<string>()({ ...options, name: 'ship', queue: 'shipping', steps: ['pack', 'label'] });
   const seen = { charging: 0, mostCharging: 0, packed: [] as string[], published: [] as string[] };
 
   const handleCharge = jobs.handler(charge, async job => {
@@ -49,7 +47,7 @@ export async function runScenario(library: typeof Library, orm: Pick<MikroORM, '
     await job.transactionalStep('label', em => packed.then(() => book(em, `${job.payload}:labelled`)));
     assert.equal(job.attempt, 2, 'the second attempt skips both steps');
   };
-  const handlers = [handleCharge, jobs.handler(ship, handleShip), jobs.handler(shipShared, handleShip)];
+  const handlers = [handleCharge, jobs.handler(ship, handleShip)];
   const executor = jobs.executor({ handlers, concurrency: 4 });
   const relay = jobs.relay({
     transport: { publish: async messages => void seen.published.push(...messages.map(({ id }) => id)) },
@@ -63,7 +61,7 @@ export async function runScenario(library: typeof Library, orm: Pick<MikroORM, '
       async unit => {
         await book(unit.em, `${id}:placed`);
         await unit.stage(charge.create(id, { id: `charge:${id}` }));
-        await unit.stage((id === 'a' ? shipShared : ship).create(id, { id: `ship:${id}` }));
+        await unit.stage(ship.create(id, { id: `ship:${id}` }));
       },
     );
     assert.equal(reply, 'ack');
