@@ -28,6 +28,7 @@ export interface Harness {
  * - `wakeUp`: `capabilities.wakeUp` isn't `none`, and the stores notify listeners accordingly.
  */
 export const abilities = ['severalHandles', 'deleteAttempt', 'deleteJob', 'wakeUp'] as const;
+/** An entry of `abilities`. */
 export type Ability = (typeof abilities)[number];
 
 /** The four interfaces that a store implements. */

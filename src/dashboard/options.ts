@@ -99,7 +99,9 @@ const consoleLogger: Logger = {
 
 /** Not `instanceof`, because `Jobs` may come from the other module format. */
 function isJobs(jobs: Partial<DashboardJobs> | undefined): boolean {
-  return [jobs?.scope, jobs?.limits?.list, jobs?.admin?.detailsOfAll, jobs?.inbox?.search].every(isFunction);
+  return (
+    has('scope')(jobs) && has('list')(jobs!.limits) && has('detailsOfAll')(jobs!.admin) && has('search')(jobs!.inbox)
+  );
 }
 
 function check(option: string, rule: string, value: unknown, isValid: (value: unknown) => boolean): void {

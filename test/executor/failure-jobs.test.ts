@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { definitionsMetadata, failureJobLookup } from '../../src/core/rules/executor-metadata.ts';
 import {
   defineJob,
-  Executor,
+  type Executor,
   PermanentError,
   RetryAfterError,
   SnoozeError,

@@ -8,7 +8,9 @@ import { spawnNode } from '../support/child.ts';
 import { releasesWithPrograms } from './releases.ts';
 
 /** The samples that a break in the changelog has changed, as `'<release>/<page>#<number>': '<break>'`. */
-const broken: Readonly<Record<string, string>> = {};
+const broken: Readonly<Record<string, string>> = {
+  '1.6.0/stores.writing-a-store.md#2': 'every store honours `keep`, so it is no longer an ability',
+};
 
 const folderOf = (release: string) => `test/released/${release}/samples`;
 

@@ -11,7 +11,7 @@ import type { AuditEntry, JobSnapshot } from '../../index.ts';
  */
 export function maskedJob<J extends JobSnapshot>(job: J, hidden?: readonly string[]): J {
   const mask = createRedactor({ redact: 'secrets' }, hidden);
-  const { lastError, lastErrorMessage = null, progressMessage } = job;
+  const { lastError, lastErrorMessage, progressMessage } = job;
 
   return {
     ...job,

@@ -64,4 +64,5 @@ export type HintListener = (hint: Hint) => void;
  */
 export const suspicions = ['none', 'crashed_once', 'crashed_again', 'last_start'] as const;
 
+/** Ranks a job by the process crashes during its earlier attempts. */
 export type Suspicion = (typeof suspicions)[number];

@@ -18,6 +18,7 @@ export type RunAgainResult =
   | { readonly answer: 'key_held'; readonly copy?: undefined; readonly holder: JobSnapshot }
   | { readonly answer: CopyRefusal; readonly copy?: undefined; readonly holder?: undefined };
 
+/** Why a job can't be run again. */
 export type CopyRefusal =
   | 'not_found'
   | 'not_finished'

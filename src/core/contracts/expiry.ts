@@ -9,6 +9,7 @@ export interface ExpiringStore {
   expireLane(request: LaneExpiry): Promise<ExpiredJob[]>;
 }
 
+/** Which of a lane's overdue jobs to expire. */
 export interface LaneExpiry {
   /** The executor whose `onFailure` applies. */
   readonly executorId: string;
@@ -17,6 +18,7 @@ export interface LaneExpiry {
   readonly limit: number;
 }
 
+/** A job that has expired, with the due time that it missed. */
 export interface ExpiredJob extends JobKey {
   readonly dueAt: Micros;
 }

@@ -309,6 +309,7 @@ export interface AwaitedParent {
  */
 export type StateCounts = Readonly<Record<JobState | 'scheduled' | 'retrying', BoundedCount>>;
 
+/** The conditions that `countByState()` accepts. */
 export type StateCountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names' | 'subject'>;
 
 /** Where every bounded count stops. */

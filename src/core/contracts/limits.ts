@@ -79,6 +79,7 @@ export interface PrunesLimitKeys {
 }
 
 export type DefinedLimit = Required<LimitedDefinition>;
+/** The queue and definition that identify a lane. */
 export type LaneName = Pick<Lane, 'queue' | 'name' | 'version'>;
 export type KeyChange = Pick<LimitOverride, 'isPaused'> | Pick<LimitOverride, 'concurrency' | 'rate'>;
 
@@ -119,6 +120,7 @@ export interface StartQuestion {
   readonly until: Micros;
 }
 
+/** A limit key that has due jobs in a lane. */
 export interface DueKey extends LaneName {
   /** Null for jobs to which no limit applies. */
   readonly key: string | null;

@@ -46,6 +46,7 @@ export type RescheduleAnswer = 'rescheduled' | 'not_waiting' | 'not_found';
 /** The result of `runNow()`. `due`: the job is queued, and due now. */
 export type RunNowAnswer = 'due' | 'not_queued' | 'not_found';
 
+/** The repair of jobs that have yet to run. */
 export interface Repairs {
   /**
    * Changes a queued or awaiting job in place, keeping its state, due time, attempts and unique key.

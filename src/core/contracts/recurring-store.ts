@@ -72,6 +72,7 @@ export interface Firing {
   readonly schedule?: Pick<RecurringJob, 'cron' | 'timeZone'>;
 }
 
+/** The result of one `Firing`. */
 export interface FireAnswer {
   /** Whether this call advanced the recurring job. A store may skip one that another transaction has locked. */
   readonly won: boolean;

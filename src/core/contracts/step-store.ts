@@ -60,6 +60,7 @@ export interface StepStore {
   readonly batches: BatchStore;
 }
 
+/** Whether a checkpoint was stored, or that a cancel request has refused it. */
 export type CheckpointAnswer = boolean | 'cancel_requested';
 
 /** Whether a completed step or page is still in the database, given the row with its name. */
@@ -67,6 +68,7 @@ export function isStillStored(committed: Checkpoint, row: Checkpoint | undefined
   return row !== undefined && (row.state === 'done' || (committed.state !== 'done' && row.total >= committed.total));
 }
 
+/** A signal to store for a workflow. */
 export interface Signal {
   /** The name of the job's definition. */
   readonly definition: string;
@@ -130,6 +132,7 @@ export interface PrunesOrphanedSteps {
   pruneOrphanedSteps(after: string, limit: number): Promise<string | null>;
 }
 
+/** A store that holds workflows' checkpoints, signals and batches. */
 export interface StoresSteps {
   readonly steps: StepStore;
 }

@@ -58,6 +58,7 @@ export function roundOf(name: string): number | null {
   return suffix === '' ? 1 : /^:[1-9]\d{0,8}$/.test(suffix) ? Number(suffix.slice(1)) : null;
 }
 
+/** The fields of a signal's row that identify its round. */
 export type RoundRow = Pick<Checkpoint, 'name' | 'state' | 'total' | 'deadline'>;
 
 /** Whether a handler has waited for this signal. A sender's own row has no deadline. */

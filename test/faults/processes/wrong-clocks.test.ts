@@ -94,7 +94,7 @@ forEachDriver(driver => {
 
       await fire(ahead, { now: () => clock.now() + 5 * hour * 1000 });
       await new ScheduleRepair({
-        recurring: recurring,
+        recurring,
         clock,
         clockSkewMs: 5000,
         logger: log,

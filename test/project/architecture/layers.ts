@@ -111,7 +111,7 @@ export const layers: readonly Layer[] = [
   // Never sees an EntityManager: it works on a store and on handlers.
   folder('executor/claims', ['core'], []),
   folder('executor/steps', ['core'], ['node:crypto']),
-  folder('executor/attempts', ['core', 'executor/steps'], ['node:events']),
+  folder('executor/attempts', ['core', 'executor/steps'], ['node:events', 'node:util']),
   folder('executor/maintenance', ['core'], ['node:crypto', 'node:os']),
   folder('executor', ['core', 'executor/claims', 'executor/attempts', 'executor/maintenance'], []),
   // Sends outgoing messages; it also works on a store.
