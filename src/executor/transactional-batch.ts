@@ -18,7 +18,7 @@ type BatchResults<R> = [void] extends [R] ? unknown : readonly R[] | Promise<rea
  * **`work` must have no effects outside its transaction.** If that fails, it is rolled back, no failure is counted, and
  * `work` is called again for each job alone, even with `maxAttempts: 1`. Only first attempts of one definition, queue
  * and scope share a transaction. Each job keeps its own attempt, events, log, progress and result, and dependencies,
- * `dedupe`, `onFailure` and expiry apply to each. A definition with steps or signals is refused.
+ * `dedupe`, `onFailure` and expiry apply to each. A workflow is refused.
  *
  * @param work if the definition has `result`, returns an array with one result per job, in the order of `jobs`
  * @throws InvalidOptionError

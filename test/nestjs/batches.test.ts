@@ -208,7 +208,7 @@ test("a message that fails its schema doesn't split the batch of a method", asyn
 test('`batch` is refused for a workflow, and with `transactional: false`', () => {
   const workflow = defineWorkflow<object>()({ name: 'fulfil', steps: ['charge'] });
 
-  expect(() => HandleJob(workflow, { batch: {} })).toThrow('`steps` or `signals`');
+  expect(() => HandleJob(workflow, { batch: {} })).toThrow('for a workflow');
   expect(() => HandleJob(book, { batch: {}, transactional: false })).toThrow('always uses a transaction');
 });
 

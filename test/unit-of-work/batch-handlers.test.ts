@@ -129,20 +129,20 @@ forEachDriver(driver => {
       const messages = ids.split(' ').map(id => named(id.slice(0, -1), id, `{"order":"${id.at(-1)}"}`));
       return app.jobs().unitOfWork.consumeBatch(messages, 'billing', handler, options);
     };
-    /** Version 1.3 has only the brand. */
-    const ofOlderCopy = (definition: typeof sent) => ({
-      ...Object.fromEntries(Object.entries(definition)),
-      [Symbol.for('mikro-orm-jobs.messageDefinition')]: true,
+
+    test('refuses a definition that has no key reader, as one of version 1.3, whose order it could not keep', () => {
+      const older = {
+        ...Object.fromEntries(Object.entries(sent)),
+        [Symbol.for('mikro-orm-jobs.messageDefinition')]: true,
+      };
+
+      expect(() => messageBatchHandler(older as never, {}, record)).toThrow('must be created by `defineMessage`');
     });
 
     test.each([
       ['batch handlers', routeMessages([onPlaced!, onSent!])],
       ['a nested router', routeMessages([onPlaced!], { otherwise: routeMessages([onSent!]) })],
       ['a handler as `otherwise`', routeMessages([onPlaced!], { otherwise: onSent! })],
-      [
-        'versions of the package',
-        routeMessages([onPlaced!, messageBatchHandler(ofOlderCopy(sent) as never, {}, record)]),
-      ],
     ])('keeps its order across %s', async (_, handler) => {
       await consume('sent0 placed1 sent1 placed2 sent2', handler);
 

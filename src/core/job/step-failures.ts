@@ -51,8 +51,7 @@ export function failureIn(step: Checkpoint | undefined): StepFailure | undefined
 }
 
 /**
- * Encodes an interrupted step with its own `maxAttempts` as a failure that uses none of them. That keeps their count, and
- * executors of 1.4 can't read any other open row of such a step.
+ * Encodes an interrupted step with its own `maxAttempts` as a failure that uses none of them. That keeps their count.
  */
 export function asInterruptedFailure(step: Checkpoint, earlier: Checkpoint | undefined): Checkpoint {
   const message = 'The step was interrupted.';
@@ -87,8 +86,7 @@ const maxFramesBytes = maxErrorBytes / 2;
 const maxSummaryBytes = 300;
 
 /**
- * Appends the steps to an attempt's error, as its last stack frames. They get no rows, which version 1.0 would take for
- * completed steps.
+ * Appends the steps to an attempt's error, as its last stack frames. They get no rows.
  *
  * @param later parallel steps that have failed too. As many as fit are kept, each with the first line of its error
  */

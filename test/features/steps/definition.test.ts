@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineJob, defineWorkflow, InvalidOptionError, InvalidSubmissionError } from '../../../src/index.ts';
+import { MemoryJobs } from '../../../src/memory/index.ts';
 
 const define = (options: object) => defineWorkflow<null>()({ name: 'order', ...options });
 const undo = defineJob<null>()({ name: 'undo' });
@@ -128,6 +129,18 @@ test.each(['shared', 'legacy'])("`entities: '%s'` is refused everywhere, with wh
     expect(call).toThrow(InvalidOptionError);
     expect(call).toThrow(/^Unknown option `entities`. Remove it, .* `defineWorkflow\(\)`/);
   }
+});
+
+test('a workflow has the marker without which an executor of 1.6 would share its entities and tenant', () => {
+  expect(define({ steps: ['a'] })).toHaveProperty('entities', 'isolated');
+});
+
+test.each([undefined, 'legacy'])('a handler for shared steps from a copy of 1.6 (%s) is refused', entities => {
+  const ofOlderCopy = { ...define({ steps: ['a'] }), entities };
+
+  expect(() => new MemoryJobs().handler(ofOlderCopy as typeof undo, () => {})).toThrow(
+    /"order" .* Use `defineWorkflow\(\)`/,
+  );
 });
 
 describe('defineWorkflow()', () => {

@@ -363,7 +363,7 @@ forEachStore(world => {
     await world.jobs.submit(member.create(1));
     const { errors } = await world.drain(world.jobs.handler(member, job => (job as unknown as Flow).step('a', ignore)));
 
-    expect(errors).toMatchObject([{ error: { message: expect.stringContaining('no `steps` option') } }]);
+    expect(errors).toMatchObject([{ error: { message: expect.stringContaining('`defineWorkflow()`') } }]);
   });
 
   test.each([false, true])(
