@@ -102,7 +102,10 @@ forEachDriver(driver => {
     test('nothing is stored', async () => {
       await add({ id: 'a', key: 'order:1' });
 
-      await expectNothingStored(await asRole(null));
+      const jobs = await asRole(null);
+
+      await expectNothingStored(jobs);
+      expect((await jobs.health()).checks.schema.status).toBe('ok');
     });
 
     test.each([null, 'select', 'select, update'])(

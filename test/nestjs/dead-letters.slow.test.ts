@@ -86,7 +86,8 @@ describeWith(nats.program, nats.find() !== null)('`@ConsumeMessage` with `keepDe
     await shop.close();
     await shop.orm.em.fork().execute('alter table hidden rename to durable_inbox_content');
 
-    expect(logger.of('start_failed')).toMatchObject([{ error: { code: 'SCHEMA_MISSING' } }]);
+    const refusal = { error: { code: 'SCHEMA_MISSING' } };
+    expect(logger.of('start_failed')).toMatchObject([refusal, refusal]); // of the executor and the consumer
   });
 
   test('a value that is not a boolean aborts the startup', async () => {

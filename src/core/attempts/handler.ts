@@ -152,11 +152,6 @@ export function registerHandler<D extends AnyDefinition, Em>(
   if (typeof run !== 'function') {
     throw new InvalidOptionError(`handler of ${definition.name}`, 'be a function', run);
   }
-  if (hasSteps(definition) && definition.entities !== 'isolated') {
-    throw new InvalidOptionError('definition', 'be created by `defineWorkflow()` if it has steps', definition.name, {
-      message: `The definition "${definition.name}" comes from \`defineJob({ steps })\` of an older version. Use \`defineWorkflow()\`: see "Convert shared steps" in docs/upgrading.md in the package.`,
-    });
-  }
   if (hasSteps(definition) && batchingOf({ run }) !== undefined) {
     throw new InvalidOptionError('steps', 'be omitted with `transactionalBatch()`', definition.name, {
       message: `The definition "${definition.name}" is a workflow, so its jobs can't share a transaction. Use an ordinary handler instead of \`transactionalBatch()\`.`,

@@ -136,11 +136,9 @@ test('a workflow has the marker without which an executor of 1.6 would share its
 });
 
 test.each([undefined, 'legacy'])('a handler for shared steps from a copy of 1.6 (%s) is refused', entities => {
-  const ofOlderCopy = { ...define({ steps: ['a'] }), entities };
+  const handlers = [{ definition: { ...define({ steps: ['a'] }), entities }, run() {} }];
 
-  expect(() => new MemoryJobs().handler(ofOlderCopy as typeof undo, () => {})).toThrow(
-    /"order" .* Use `defineWorkflow\(\)`/,
-  );
+  expect(() => new MemoryJobs().executor({ handlers })).toThrow(/"order" .* Use `defineWorkflow\(\)`/);
 });
 
 describe('defineWorkflow()', () => {
