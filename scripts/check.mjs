@@ -86,13 +86,14 @@ async function runAll() {
   for (const step of ['v6', 'mysql']) await runStep(step);
   await background.get('install-kafka');
   await runStep('kafka');
-  await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
 
+  // The browser leaves a core idle, and the slowest sample application mostly waits.
   suitesDone.resolve();
+  await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
   await Promise.all(background.values());
 }
 
-/** A buffered step prints its output when it ends. A background step's stdin closes when it has the machine to itself. */
+/** A buffered step prints its output when it ends. A background step's stdin closes when the Jest suites have ended. */
 async function runStep(step, { stepArgs = [], isBuffered = false, backgroundUntil } = {}) {
   if (only === undefined && except.includes(step)) return;
   if (!isBuffered) console.log(`\n== ${step}`);

@@ -31,7 +31,8 @@ export const copied = (job: JobOf<typeof sendReceipt>) => ({ ...job });
 export const copiedAny = <D extends AnyDefinition>(job: JobOf<D>) => ({ ...job });
 
 export const define = defineJob.withDefaults({ queue: 'orders' });
-export const fulfil = define<null, Date>()({ name: 'fulfil', result: true, steps: ['pay'], signals: { go: true } });
+export const defineFlow = defineWorkflow.withDefaults({ queue: 'orders' });
+export const fulfil = defineFlow<null, Date>()({ name: 'fulfil', result: true, steps: ['pay'], signals: { go: true } });
 export const order = (id: string) => jobs.get(fulfil, id);
 export const overview = async () => ({ ...(await jobs.admin.overview()) });
 export const limits = async () => (await jobs.limits.list()).map(status => ({ ...status }));

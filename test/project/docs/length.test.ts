@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { pages, textOf } from './support/pages.ts';
 
-const maxWords = 112_300;
+const maxWords = 110_400;
 
 // Words are counted as by `wc -w`. Never cut a useful statement to pass: see "What the manual keeps" in CONTRIBUTING.md.
 test(`the users' pages of docs/ have at most ${maxWords} words`, () => {
