@@ -68,7 +68,7 @@ function isClientUsable(): boolean {
  */
 function compileClient(optimized: boolean): void {
   if (!optimized) fs.writeFileSync(unoptimizedMark, '');
-  const nodeDir = folderWithNodeHeaders();
+  const nodeDir = path.join(fs.realpathSync(process.execPath), '../..'); // the installation has Node's headers
   const jobs = String(os.availableParallelism());
 
   const sources = path.join(client, 'deps/librdkafka');
@@ -84,21 +84,6 @@ function compileClient(optimized: boolean): void {
     CXXFLAGS: `-iquote deps/include/librdkafka${optimized ? '' : ' -O0'}`,
     LDFLAGS: `-Ldeps -Wl,-rpath,'$$ORIGIN/../deps'`,
   });
-}
-
-/** The npm package `node` has its headers in a nested package, which a later `npm install` removes. */
-function folderWithNodeHeaders(): string {
-  const installation = path.join(fs.realpathSync(process.execPath), '../..');
-  const name = `node-${process.platform}-${process.arch}`;
-  const folders = [installation, path.join(installation, 'node_modules', name)];
-  const found = folders.find(folder => fs.existsSync(path.join(folder, 'include/node/node.h')));
-  if (found !== undefined) return found;
-
-  retryDownload(name, () =>
-    run('npm', ['install', `${name}@${process.versions.node}`, '--no-save', ...npmFlags], compat),
-  );
-
-  return path.join(compat, 'node_modules', name);
 }
 
 function buildEnvironment(): NodeJS.ProcessEnv {
