@@ -68,6 +68,7 @@ const scenarios = [
   },
   {
     name: 'git URL with pnpm',
+    isVariant: true,
     application: 'mikro7',
     install: `${pnpm} add --prod --allow-build="mikro-orm-jobs@$GIT_URL" "$GIT_URL"`,
     runs: ['npm start'],
@@ -104,6 +105,7 @@ const scenarios = [
   },
   {
     name: 'tarball with Next.js',
+    isVariant: true, // the MikroORM 7 application is bundled too
     application: 'next',
     install: addTarballStrictly,
     runs: ['npm run build', 'npm test'],

@@ -85,15 +85,15 @@ async function runAll() {
   await background.get('typecheck-v6'); // it installs MikroORM 6
   for (const step of ['v6', 'mysql']) await runStep(step);
   await background.get('install-kafka');
-  await runStep('kafka');
 
-  // The browser leaves a core idle, and the slowest sample application mostly waits.
+  // Kafka's tests mostly wait, which leaves the CPU to the sample applications.
   suitesDone.resolve();
+  await runStep('kafka');
   await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
   await Promise.all(background.values());
 }
 
-/** A buffered step prints its output when it ends. A background step's stdin closes when the Jest suites have ended. */
+/** A buffered step prints its output when it ends. A background step's stdin closes when the CPU-bound suites have ended. */
 async function runStep(step, { stepArgs = [], isBuffered = false, backgroundUntil } = {}) {
   if (only === undefined && except.includes(step)) return;
   if (!isBuffered) console.log(`\n== ${step}`);

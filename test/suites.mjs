@@ -2,7 +2,10 @@
 // See README.md for the rules, and `filesAt` for the patterns.
 import { containing, filesAt, testFiles, without } from './support/test-files.mjs';
 
-const ofQuickOrRest = without(testFiles, filesAt('(kafka|large|mysql|servers)/'));
+/** These repeat all conformance tests in another configuration, for which the check has smaller tests. */
+const repeats = filesAt('conformance/(comments|sqlite-file)');
+
+const ofQuickOrRest = without(testFiles, repeats, filesAt('(kafka|large|mysql|servers)/'));
 
 /** What waits more than it computes, or proves what rarely breaks. `npm test` has to end within minutes, so `rest` runs these. */
 const slow = [
@@ -234,6 +237,7 @@ export const suites = {
     repeated: quick,
   },
   'both-databases': { maxWorkers, files: on('sqlite,postgresql', Object.values(onlyOn).flat()) },
+  repeats: { files: on('sqlite,postgresql', repeats) },
   v6: {
     mikroOrm: '6',
     maxWorkers,
@@ -242,7 +246,8 @@ export const suites = {
   },
   'v6-all': { mikroOrm: '6', maxWorkers, files: on('sqlite,postgresql', ofMikroOrm) },
   mysql: {
-    ...(major === 6 && { mikroOrm: '6', maxWorkers }),
+    ...(major === 6 && { mikroOrm: '6' }),
+    maxWorkers,
     drivers: 'mysql,mariadb',
     files: onMysql[major],
     repeated: split,

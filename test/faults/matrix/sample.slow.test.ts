@@ -2,10 +2,11 @@ import { expect, test } from '@jest/globals';
 import { drivers } from '../../support/orm.ts';
 import { runMatrix } from './harness/run-matrix.ts';
 
-/** These cells cost as much as the rest of the sample. `npm test -- --suite matrix --sample` includes them. */
+/** These cells are the costliest of the sample. `npm test -- --suite matrix --sample` includes them. */
 const costliest = [
   'consumer of RabbitMQ.*: (one item kills the process|database read-only for many leases|database silent during a stop)',
   'relay to webhooks.*: broker applies flow control',
+  '.* on sqlite: (many|a few) ',
 ];
 
 test('a sample of the fault matrix, spread over its rows and columns, keeps the invariants', async () => {
