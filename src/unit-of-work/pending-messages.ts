@@ -8,8 +8,12 @@ import {
   type InsertMessages,
   type PendingMessage,
 } from '../adapter/store/write-messages.ts';
-import { startSavepointLog } from '../adapter/transactions/pending-calls.ts';
-import type { BufferedJob, MessageBuffer, TransactionRecord } from '../adapter/transactions/transaction-record.ts';
+import { startSavepointLog } from '../adapter/transactions/state/pending-calls.ts';
+import type {
+  BufferedJob,
+  MessageBuffer,
+  TransactionRecord,
+} from '../adapter/transactions/state/transaction-record.ts';
 import type { CreationClock, Micros } from '../core/basics/clock.ts';
 import type { Submission } from '../core/job/submission.ts';
 import type { FrozenMessage, Message, OutboxOptions } from '../core/messages/message.ts';

@@ -1,5 +1,5 @@
 import { defineEntity, p, type EntityManager, type EntitySchema } from '@mikro-orm/core';
-import { assertNoAmbientTransaction } from '../../src/adapter/transactions/open-transaction.ts';
+import { assertNoAmbientTransaction } from '../../src/adapter/transactions/state/open-transaction.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { LogFields, Logger } from '../../src/core/basics/logger.ts';
 import type { Message } from '../../src/core/messages/message.ts';

@@ -7,7 +7,7 @@ import {
   type FlushEventArgs,
 } from '@mikro-orm/core';
 import { unschedule } from '../patches/entity-state.ts';
-import { entitiesOf, isStored } from '../transactions/entity-graph.ts';
+import { entitiesOf, isStored } from '../transactions/state/entity-graph.ts';
 import { isInHandlerOf } from './lazy-forks.ts';
 import { isRemoved, removedIn } from './pending-changes.ts';
 

@@ -16,7 +16,7 @@ import {
   snapshotOf,
   targetsOf,
   type Values,
-} from '../transactions/entity-graph.ts';
+} from '../transactions/state/entity-graph.ts';
 
 /** Whether a flush would write anything. */
 export function hasUnflushed(em: EntityManager): boolean {

@@ -1,6 +1,6 @@
 import { RequestContext, TransactionContext, type EntityManager } from '@mikro-orm/core';
-import { hasOpenTransaction } from '../transactions/open-transaction.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+import { hasOpenTransaction } from '../transactions/state/open-transaction.ts';
+import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/state/transaction-record.ts';
 import { LazyForks, without } from './lazy-forks.ts';
 
 /** The transaction for which a request context is made. */

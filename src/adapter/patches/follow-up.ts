@@ -4,7 +4,7 @@ import type { Kysely, RawConnection } from '../drivers/kysely.ts';
 import { activeQueryOf, queueOf, type PgClient, type PgPool } from '../drivers/pg.ts';
 import { consistingOf, startingWith } from '../sql/statement-patterns.ts';
 import type { Statement } from '../sql/statement.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 import { driverPoolOf } from './native-client.ts';
 import { interceptCommands } from './transaction-commands.ts';
 

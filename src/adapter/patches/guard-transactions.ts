@@ -2,8 +2,8 @@ import { DriverException, IsolationLevel } from '@mikro-orm/core';
 import type { RawConnection } from '../drivers/kysely.ts';
 import type { BeginOptions } from '../drivers/mikro-orm.ts';
 import type { ThreadCallback, ThreadClient } from '../drivers/mysql2.ts';
-import { MysqlTransactionGuard, type MayEndTransaction, type Send } from '../transactions/mysql-guard.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+import { MysqlTransactionGuard, type MayEndTransaction, type Send } from '../transactions/state/mysql-guard.ts';
+import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/state/transaction-record.ts';
 
 /** A pooled connection, and the transaction that it has or had last. */
 interface Tap {

@@ -1,7 +1,7 @@
 import { derivingMethods, type KyselyExecutor } from '../drivers/kysely.ts';
 import { isSqlite3 } from '../drivers/sqlite.ts';
 import { startingWith } from '../sql/statement-patterns.ts';
-import { type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+import { type DriverTransaction, type TransactionRecord } from '../transactions/state/transaction-record.ts';
 import { kyselyStatusOf } from './native-client.ts';
 import { assertNotRolledBack, rolledBackError } from './transaction-commands.ts';
 

@@ -5,8 +5,8 @@ import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction, type KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
 import { ormConnectionOf, type BeginOptions, type OrmConnection } from '../drivers/mikro-orm.ts';
-import { pendingCalls, serialize } from '../transactions/pending-calls.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+import { pendingCalls, serialize } from '../transactions/state/pending-calls.ts';
+import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/state/transaction-record.ts';
 
 type Method = 'savepoint' | 'releaseSavepoint' | 'rollbackToSavepoint' | 'commit' | 'rollback';
 type Send<T = unknown> = () => Promise<T>;

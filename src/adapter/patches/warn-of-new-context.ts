@@ -1,6 +1,6 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../../core/basics/logger.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 
 const maxCallSites = 1000;
 const reportedCallSites = new WeakMap<Logger, Set<string>>();

@@ -8,8 +8,8 @@ import { watchSavepoint } from '../patches/transaction-commands.ts';
 import type { Tables } from '../sql/tables.ts';
 import { Continuations } from '../store/continuations.ts';
 import type { PostCommitWork, StoreDeps } from '../store/store-deps.ts';
-import { recordOf, type ChangedJobs, type DriverTransaction } from '../transactions/transaction-record.ts';
-import { subscribe } from './transaction-lifecycle.ts';
+import { recordOf, type ChangedJobs, type DriverTransaction } from '../transactions/state/transaction-record.ts';
+import { subscribe } from '../transactions/transaction-lifecycle.ts';
 
 interface CommitDeps {
   /** The ORM's global EntityManager. */

@@ -1,6 +1,6 @@
 import { settlesWithin } from '../../core/loops/waiting.ts';
 import type { Tables } from '../sql/tables.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 
 /**
  * How long one insert may hold up those behind it. It may be waiting for a lock of one of their transactions, and the

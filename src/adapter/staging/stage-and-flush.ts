@@ -3,12 +3,16 @@ import { TransactionRequiredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { boundToCaller } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { isNew } from '../transactions/entity-graph.ts';
-import { callersEntityManager, stagingTransaction, type TransactionUse } from '../transactions/open-transaction.ts';
-import { trackRejection } from '../transactions/pending-calls.ts';
-import { seriesFor, type FlushSeries } from './flush-series.ts';
+import { isNew } from '../transactions/state/entity-graph.ts';
+import {
+  callersEntityManager,
+  stagingTransaction,
+  type TransactionUse,
+} from '../transactions/state/open-transaction.ts';
+import { trackRejection } from '../transactions/state/pending-calls.ts';
+import { seriesFor, type FlushSeries } from '../transactions/flush-series.ts';
 import { callInTransaction, watchedTransaction, type CallerDeps } from './stage.ts';
-import { subscribe } from './transaction-lifecycle.ts';
+import { subscribe } from '../transactions/transaction-lifecycle.ts';
 
 export type StageIn<T> = (transaction: EntityManager) => Promise<T>;
 

@@ -19,13 +19,13 @@ import { MikroOrmJobStore } from '../store/job-store.ts';
 import { MikroOrmRecurringStore } from '../store/recurring-store.ts';
 import { postCommitWorkOf, type StoreDeps } from '../store/store-deps.ts';
 import { assertStorable, distinctMessages, undoMessages, writeMessages } from '../store/write-messages.ts';
-import { enclosingTransaction, stagingTransaction } from '../transactions/open-transaction.ts';
-import { recordCall, serialize, trackCall } from '../transactions/pending-calls.ts';
-import type { Effect, EffectsOf } from '../transactions/savepoint-log.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { enclosingTransaction, stagingTransaction } from '../transactions/state/open-transaction.ts';
+import { recordCall, serialize, trackCall } from '../transactions/state/pending-calls.ts';
+import type { Effect, EffectsOf } from '../transactions/state/savepoint-log.ts';
+import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 import type { CommitWatch } from './commit-watch.ts';
 import { insertInTurn } from './key-turns.ts';
-import { subscribe } from './transaction-lifecycle.ts';
+import { subscribe } from '../transactions/transaction-lifecycle.ts';
 
 /**
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.

@@ -1,6 +1,6 @@
 import { helper, Utils, type EntityManager } from '@mikro-orm/core';
 import { PendingChanges } from '../handlers/pending-changes.ts';
-import { entitiesOf, isStored, snapshotOf, type Values } from '../transactions/entity-graph.ts';
+import { entitiesOf, isStored, snapshotOf, type Values } from '../transactions/state/entity-graph.ts';
 
 /**
  * Follows the flushes and transactions of a plain step that roll back. MikroORM leaves their changes in the entities, so

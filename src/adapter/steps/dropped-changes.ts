@@ -1,8 +1,8 @@
 import { helper, type Collection, type EntityManager } from '@mikro-orm/core';
 import { addedDuringFlush, isRemoved } from '../handlers/pending-changes.ts';
 import { watchSavepoint } from '../patches/transaction-commands.ts';
-import { deletedBy, isNew } from '../transactions/entity-graph.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
+import { deletedBy, isNew } from '../transactions/state/entity-graph.ts';
+import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 
 /** The warnings about changes that MikroORM itself drops. */
 export const droppedChangeWarnings = {

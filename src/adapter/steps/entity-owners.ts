@@ -1,7 +1,7 @@
 import { ChangeSetType, helper, ReferenceKind, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
 import { listedName, type StepError } from '../../core/job/steps.ts';
 import { isChanged } from '../handlers/pending-changes.ts';
-import { entitiesOf, isLoaded, targetsOf } from '../transactions/entity-graph.ts';
+import { entitiesOf, isLoaded, targetsOf } from '../transactions/state/entity-graph.ts';
 import { changedAfterStep, foreignRelation, foreignWrite } from './refusals.ts';
 
 /** Bounds the entities of one owner that are compared repeatedly, or kept after they have left their identity map. */

@@ -9,10 +9,10 @@ import type { PlainStep, StepMode, StepTransaction, Transactional } from '../../
 import { StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { changedIn, collectionAtRisk, hasUnflushed, removedIn } from '../handlers/pending-changes.ts';
-import { rawValues } from '../handlers/settled-transaction.ts';
+import { rawValues } from '../transactions/settled-transaction.ts';
 import { HeldConnections } from '../patches/held-connections.ts';
 import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
-import { entitiesOf } from '../transactions/entity-graph.ts';
+import { entitiesOf } from '../transactions/state/entity-graph.ts';
 import { BranchTenants } from './branch-tenants.ts';
 import { collectionFields, droppedChangeWarnings } from './dropped-changes.ts';
 import { currentEms, type AttemptParts } from './attempt-parts.ts';

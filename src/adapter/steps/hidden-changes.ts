@@ -1,6 +1,6 @@
 import { helper, Utils, type EntityManager } from '@mikro-orm/core';
 import { columnsOf, isChanged } from '../handlers/pending-changes.ts';
-import { entitiesOf, isNew, isStored, reachableFrom, snapshotOf } from '../transactions/entity-graph.ts';
+import { entitiesOf, isNew, isStored, reachableFrom, snapshotOf } from '../transactions/state/entity-graph.ts';
 
 /** Whether a flush would write a change that `hasUnflushed()` doesn't look for. */
 export function hasHiddenChanges(em: EntityManager): boolean {

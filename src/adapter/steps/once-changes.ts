@@ -1,7 +1,7 @@
 import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { PendingChanges } from '../handlers/pending-changes.ts';
-import { entitiesOf } from '../transactions/entity-graph.ts';
+import { entitiesOf } from '../transactions/state/entity-graph.ts';
 import type { AttemptParts } from './attempt-parts.ts';
 
 type Parts = Pick<AttemptParts<EntityManager>, 'attempt' | 'logger'>;

@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { CommitFailed, Refused, type StepTransaction } from '../../core/contracts/step-environment.ts';
 import { isPermanentStepError, type Checkpoint } from '../../core/job/steps.ts';
 import { takeOverRemovals } from '../handlers/inherited-removals.ts';
-import { isNew } from '../transactions/entity-graph.ts';
+import { isNew } from '../transactions/state/entity-graph.ts';
 import type { AttemptParts } from './attempt-parts.ts';
 import { ConnectionTurns } from './connection-turns.ts';
 import { persistedDetached } from './hidden-changes.ts';

@@ -1,7 +1,7 @@
 import type { EntityManager, FlushEventArgs } from '@mikro-orm/core';
 import type { StepError } from '../../core/job/steps.ts';
 import { forgetDeleted, unschedule } from '../patches/entity-state.ts';
-import { deletedBy } from '../transactions/entity-graph.ts';
+import { deletedBy } from '../transactions/state/entity-graph.ts';
 import { HookEntities } from './dropped-changes.ts';
 import type { CaughtRollbacks } from './caught-rollbacks.ts';
 import { Owner } from './entity-owners.ts';

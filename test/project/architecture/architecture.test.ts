@@ -250,7 +250,11 @@ test('only the files that select a dialect ask which database is used', () => {
 });
 
 test.each([
-  ['keeps state per transaction', /Weak(Map|Set)<\w*Transaction(Record)?\b/, 'transactions/transaction-record.ts'],
+  [
+    'keeps state per transaction',
+    /Weak(Map|Set)<\w*Transaction(Record)?\b/,
+    'transactions/state/transaction-record.ts',
+  ],
   ['replaces commit() or rollback()', /\.(commit|rollback) = /, 'patches/transaction-commands.ts'],
 ])('only one file %s', (_, pattern, expected) => {
   expect([...tree].filter(([, text]) => pattern.test(text)).map(([file]) => file)).toEqual([`src/adapter/${expected}`]);

@@ -21,7 +21,7 @@ const ofBrokers = [
   'transports/broker.ts',
 ];
 
-const ofSteps = ['core', 'adapter/transactions', 'adapter/patches', 'adapter/handlers'];
+const ofSteps = ['core', 'adapter/transactions', 'adapter/transactions/state', 'adapter/patches', 'adapter/handlers'];
 
 /**
  * The layers, lowest first: each imports only from those above it in this list. A file belongs to the layer whose path
@@ -61,17 +61,17 @@ export const layers: readonly Layer[] = [
   // The shapes of the objects of MikroORM, its query builders and the database drivers.
   folder('adapter/drivers', [], ['type @mikro-orm/core']),
   folder('adapter/sql', ['core', 'entities', 'adapter/drivers'], ['@mikro-orm/core', 'uuid']),
-  folder('adapter/transactions', ['core', 'adapter/drivers', 'adapter/sql'], ['@mikro-orm/core']),
+  folder('adapter/transactions/state', ['core', 'adapter/drivers', 'adapter/sql'], ['@mikro-orm/core']),
   // The watch for silent connections, which knows no pool and no ORM.
   folder('adapter/silence', ['core', 'adapter/drivers'], []),
   folder(
     'adapter/patches',
-    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions', 'adapter/silence'],
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions/state', 'adapter/silence'],
     ['@mikro-orm/core'],
   ),
   folder(
     'adapter/connection',
-    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions', 'adapter/silence', 'adapter/patches'],
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions/state', 'adapter/silence', 'adapter/patches'],
     ['@mikro-orm/core', 'node:async_hooks', 'node:crypto', 'node:timers/promises'],
   ),
   folder(
@@ -82,8 +82,22 @@ export const layers: readonly Layer[] = [
   folder('adapter/store', ['core', 'adapter/sql', 'adapter/connection'], ['uuid', 'node:crypto']),
   folder(
     'adapter/handlers',
-    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions', 'adapter/patches', 'adapter/connection'],
+    ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions/state', 'adapter/patches', 'adapter/connection'],
     ['@mikro-orm/core', 'node:util'],
+  ),
+  // The life cycle of the ORM's transactions, and the boundary of the library's own.
+  folder(
+    'adapter/transactions',
+    [
+      'core',
+      'adapter/drivers',
+      'adapter/sql',
+      'adapter/patches',
+      'adapter/connection',
+      'adapter/handlers',
+      'adapter/transactions/state',
+    ],
+    ['@mikro-orm/core'],
   ),
   folder(
     'adapter/staging',
@@ -93,6 +107,7 @@ export const layers: readonly Layer[] = [
       'adapter/drivers',
       'adapter/sql',
       'adapter/transactions',
+      'adapter/transactions/state',
       'adapter/patches',
       'adapter/connection',
       'adapter/store',
@@ -123,6 +138,7 @@ export const layers: readonly Layer[] = [
       'entities',
       'adapter/sql',
       'adapter/transactions',
+      'adapter/transactions/state',
       'adapter/patches',
       'adapter/connection',
       'adapter/store',
@@ -215,7 +231,7 @@ export const layers: readonly Layer[] = [
       'core',
       'admin',
       'adapter/sql',
-      'adapter/transactions',
+      'adapter/transactions/state',
       'adapter/mikro-orm-adapter.ts',
       'executor',
       'relay',

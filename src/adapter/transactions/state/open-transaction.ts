@@ -5,9 +5,9 @@ import {
   InvalidOptionError,
   TransactionEndedError,
   TransactionRequiredError,
-} from '../../core/basics/errors.ts';
-import type { KyselyTransaction } from '../drivers/kysely.ts';
-import type { SqliteState } from '../drivers/sqlite.ts';
+} from '../../../core/basics/errors.ts';
+import type { KyselyTransaction } from '../../drivers/kysely.ts';
+import type { SqliteState } from '../../drivers/sqlite.ts';
 import { recordOf, type DriverTransaction } from './transaction-record.ts';
 
 /**

@@ -5,11 +5,11 @@ import { canCancel, handleCancelClientErrors } from '../patches/cancel-client-er
 import { sendWithOneListener } from '../patches/cancellable-statements.ts';
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
-import { deletedBy, entitiesOf } from '../transactions/entity-graph.ts';
-import { trackedCalls } from '../transactions/pending-calls.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
-import { followRemovals, removalsCommitted } from './inherited-removals.ts';
-import { addedDuringFlush, changedIn } from './pending-changes.ts';
+import { deletedBy, entitiesOf } from './state/entity-graph.ts';
+import { trackedCalls } from './state/pending-calls.ts';
+import { recordOf, type DriverTransaction } from './state/transaction-record.ts';
+import { followRemovals, removalsCommitted } from '../handlers/inherited-removals.ts';
+import { addedDuringFlush, changedIn } from '../handlers/pending-changes.ts';
 import { guardedTransaction, type TransactionKind } from './transaction-boundary.ts';
 
 /** What differs between an executor and the testing kit, whose savepoints need no options and no lock. */

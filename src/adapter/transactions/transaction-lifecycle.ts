@@ -16,7 +16,7 @@
 // caught a statement's error, the job is rolled back with the other rows, and it is up to the driver to report that.
 //
 // A transaction that the library opens for a job, step or unit of work goes through all of this too, and
-// `handlers/transaction-boundary.ts` adds its outcome.
+// `transactions/transaction-boundary.ts` adds its outcome.
 import { DriverException, type EntityManager, type EventSubscriber, type TransactionEventArgs } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction } from '../drivers/knex.ts';
@@ -26,15 +26,15 @@ import { beginGuarded } from '../patches/guard-transactions.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
 import { interceptCommands, wrapConnection } from '../patches/transaction-commands.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { assertNotAbortedInKysely } from '../transactions/open-transaction.ts';
+import { assertNotAbortedInKysely } from './state/open-transaction.ts';
 import {
   assertNestedEnded,
   assertNoSavepointConflict,
   pendingCalls,
   startSavepointLog,
   throwUnhandled,
-} from '../transactions/pending-calls.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/transaction-record.ts';
+} from './state/pending-calls.ts';
+import { recordOf, type DriverTransaction, type TransactionRecord } from './state/transaction-record.ts';
 import { runningSeriesOf } from './flush-series.ts';
 
 /** The transaction in which an EntityManager is opening a savepoint. */

@@ -1,5 +1,5 @@
-import { SavepointConflictError } from '../../core/basics/errors.ts';
-import { nextTurn } from '../../core/loops/waiting.ts';
+import { SavepointConflictError } from '../../../core/basics/errors.ts';
+import { nextTurn } from '../../../core/loops/waiting.ts';
 import { SavepointLog, type EffectsOf } from './savepoint-log.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './transaction-record.ts';
 

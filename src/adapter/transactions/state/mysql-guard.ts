@@ -1,5 +1,5 @@
-import { TransactionEndedError } from '../../core/basics/errors.ts';
-import { consistingOf, startingWith } from '../sql/statement-patterns.ts';
+import { TransactionEndedError } from '../../../core/basics/errors.ts';
+import { consistingOf, startingWith } from '../../sql/statement-patterns.ts';
 
 export type MayEndTransaction = (error: unknown) => boolean;
 

@@ -3,14 +3,9 @@ import { TransactionRequiredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
 import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
-import {
-  assertNoSavepointConflict,
-  joinEarly,
-  recordFinalWrites,
-  recordOutcome,
-} from '../transactions/pending-calls.ts';
-import { recordOf, type DriverTransaction } from '../transactions/transaction-record.ts';
-import { enforceOptimisticLocksInBatch } from './optimistic-locks.ts';
+import { assertNoSavepointConflict, joinEarly, recordFinalWrites, recordOutcome } from './state/pending-calls.ts';
+import { recordOf, type DriverTransaction } from './state/transaction-record.ts';
+import { enforceOptimisticLocksInBatch } from '../handlers/optimistic-locks.ts';
 
 /** What all transactions of jobs, or all units of work, have in common. */
 export interface TransactionKind {

@@ -1,7 +1,7 @@
 import { ValidationError, type EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError, TransactionRequiredError } from '../../core/basics/errors.ts';
 import { observeFlushes } from '../patches/observe-flushes.ts';
-import { isNew } from '../transactions/entity-graph.ts';
+import { isNew } from './state/entity-graph.ts';
 
 /** A call of `stageAndFlush()`. */
 export interface FlushCall {

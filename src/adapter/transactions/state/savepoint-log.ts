@@ -1,6 +1,6 @@
-import { SavepointConflictError } from '../../core/basics/errors.ts';
-import type { KnexTransaction } from '../drivers/knex.ts';
-import { startingWith } from '../sql/statement-patterns.ts';
+import { SavepointConflictError } from '../../../core/basics/errors.ts';
+import type { KnexTransaction } from '../../drivers/knex.ts';
+import { startingWith } from '../../sql/statement-patterns.ts';
 
 /** Something that a call has reported as stored. */
 export interface Effect {

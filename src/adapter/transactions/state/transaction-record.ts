@@ -1,10 +1,10 @@
 import type { EntityManager } from '@mikro-orm/core';
-import type { Logger } from '../../core/basics/logger.ts';
-import type { Submission } from '../../core/job/submission.ts';
-import type { Publication } from '../../core/messages/publication.ts';
-import type { KnexTransaction } from '../drivers/knex.ts';
-import type { KyselyTransaction } from '../drivers/kysely.ts';
-import type { Tables } from '../sql/tables.ts';
+import type { Logger } from '../../../core/basics/logger.ts';
+import type { Submission } from '../../../core/job/submission.ts';
+import type { Publication } from '../../../core/messages/publication.ts';
+import type { KnexTransaction } from '../../drivers/knex.ts';
+import type { KyselyTransaction } from '../../drivers/kysely.ts';
+import type { Tables } from '../../sql/tables.ts';
 import type { MysqlTransactionGuard } from './mysql-guard.ts';
 import type { SavepointLog } from './savepoint-log.ts';
 
@@ -26,7 +26,7 @@ export function recordOf(transaction: DriverTransaction): TransactionRecord {
 }
 
 /**
- * All that the library knows about one transaction or savepoint of the driver. `staging/transaction-lifecycle.ts` shows
+ * All that the library knows about one transaction or savepoint of the driver. `transactions/transaction-lifecycle.ts` shows
  * when each part is used.
  */
 export class TransactionRecord {
