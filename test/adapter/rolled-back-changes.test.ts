@@ -79,93 +79,42 @@ const addEntry: Change = account => account.entries.add(Object.assign(new Entry(
 const addTag: Change = (account, em) => account.tags.add(em.getReference(Tag, 2));
 const failed = set({ status: 'failed' });
 
-const wrong: Array<[string, Program, string]> = [
-  ['an update', { inside: add(10), caught: failed }, 'Account balance'],
-  ['an update on top of an earlier one', { before: all(add(1), failed), inside: add(10) }, 'Account balance'],
-  [
-    'an update, in another transaction',
-    { inside: add(10), caught: (_, em) => em.transactional(async () => {}) },
-    'Account balance',
-  ],
-  ['an update, after a query', { inside: add(10), caught: (_, em) => em.find(Account, {}) }, 'Account balance'],
-  [
-    'an update, through a fork',
-    { inside: add(10), caught: (account, em) => em.fork().persist(account).flush() },
-    'Account balance',
-  ],
-  ['an amount that was changed again', { inside: add(10), caught: add(-1) }, 'Account balance'],
-  ['a flushed amount that was changed again', { inside: all(add(10), flush), caught: add(-1) }, 'Account balance'],
-  [
-    'a decimal that was changed again',
-    { inside: set({ exact: '110.00' }), caught: set({ exact: '109.00' }) },
-    'Account exact',
-  ],
-  [
-    'a text that was extended again',
-    { inside: set({ status: 'open, paid' }), caught: set({ status: 'open, paid, failed' }) },
-    'Account status',
-  ],
-  [
-    'a part of a JSON value',
-    { inside: ({ data }) => data.paid.push('second'), caught: ({ data }) => (data.error = 'busy') },
-    'Account data',
-  ],
-  [
-    'an array that was extended again',
-    { inside: ({ notes }) => notes.push('paid'), caught: ({ notes }) => notes.push('failed') },
-    'Account notes',
-  ],
-  ['an embeddable', { inside: ({ address }) => (address.city = 'Rome') }, 'Account address_city'],
-  ['a new item of a collection', { inside: addEntry }, 'Entry '],
-  [
-    'a new entity that refers to a loaded one',
-    { inside: (account, em) => em.create(Entry, { id: 2, account }) },
-    'Entry ',
-  ],
-  ['a removed item', { inside: ({ entries }) => entries.remove(entries[0]!) }, 'Entry account'],
-  ['an added link', { inside: addTag }, 'Account tags'],
-  ['removed links', { inside: ({ tags }) => tags.removeAll() }, 'Account tags'],
+const reload: Change = (_, em) => em.findOne(Account, 1, { refresh: true, flushMode: 'commit' });
+const logEntry: Change = (account, em) => em.create(Entry, { id: 2, account });
+
+// prettier-ignore
+const wrong: Array<[string, Program, entity: string]> = [
+  ['an update', { inside: add(10), caught: failed }, 'Account'],
+  ['an update from before the call', { before: add(1) }, 'Account'],
+  ['an update, in another transaction', { inside: add(10), caught: (_, em) => em.transactional(async () => {}) }, 'Account'],
+  ['an update, after a query', { inside: add(10), caught: (_, em) => em.find(Account, {}) }, 'Account'],
+  ['an update, through a fork', { inside: add(10), caught: (account, em) => em.fork().persist(account).flush() }, 'Account'],
+  ['an update, beside a new row', { inside: add(10), caught: logEntry }, 'Account'],
+  ['an update, after a refresh of other fields', { inside: add(10), caught: (account, em) => em.refresh(account, { fields: ['status'] }).then(() => add(10)(account, em)) }, 'Account'],
+  ['a flushed amount that was changed again', { inside: all(add(10), flush), caught: add(-1) }, 'Account'],
+  ['an embeddable', { inside: ({ address }) => (address.city = 'Rome') }, 'Account'],
+  ['a new item of a collection', { inside: addEntry }, 'Entry'],
+  ['a new entity that refers to a loaded one', { inside: logEntry }, 'Entry'],
+  ['a removed item', { inside: ({ entries }) => entries.remove(entries[0]!) }, 'Entry'],
+  ['an added link', { inside: addTag }, '(Account|Tag)'],
+  ['removed links', { inside: ({ tags }) => tags.removeAll() }, '(Account|Tag)'],
 ];
 
-const right: Array<[string, Program]> = [
-  ['changes from before the call', { before: all(add(1), addEntry, addTag) }],
-  ['changes from after the call', { caught: all(add(1), addEntry, addTag) }],
-  [
-    'other values',
-    {
-      inside: set({ status: 'paid', seenAt: new Date(1000) }),
-      caught: set({ status: 'failed', seenAt: new Date(2000) }),
-    },
-  ],
-  [
-    'another value in JSON',
-    { inside: ({ data }) => (data.error = 'none'), caught: ({ data }) => (data.error = 'busy') },
-  ],
-  [
-    'a manual undo',
-    { before: add(1), inside: all(add(10), addTag), caught: all(add(-10), ({ tags }) => tags.remove(tags[1]!)) },
-  ],
-  [
-    'an entity that a query has refreshed',
-    {
-      inside: add(10),
-      caught: all((_, em) => em.findOne(Account, 1, { refresh: true, flushMode: 'commit' }), add(-1)),
-    },
-  ],
-  [
-    'a flushed value that a query has reloaded',
-    { inside: all(add(10), flush), caught: all((_, em) => em.find(Account, {}), add(-1)) },
-  ],
-  ['a refreshed entity', { inside: add(10), caught: all(refresh, add(-1)) }],
-  [
-    'a value that the callback only refreshed',
-    { before: (_, em) => em.nativeUpdate(Account, 1, { balance: 5 }), inside: refresh, caught: add(-1) },
-  ],
-  [
-    'an entity whose relations the callback only loaded',
-    { inside: (_, em) => em.find(Tag, {}, { populate: ['accounts'] }), caught: all(failed, addTag) },
-  ],
+const unchanged = { balance: 100, status: 'open', entries: 1, tags: 1 };
+
+// prettier-ignore
+const right: Array<[string, Program, Partial<typeof unchanged>]> = [
+  ['nothing to write', {}, {}],
+  ['an entity that is loaded after `clear()`', { inside: all(add(10), addEntry, addTag), caught: async (_, em) => (em.clear(), failed(await load(em), em)) }, { status: 'failed' }],
+  ['a refreshed entity', { inside: add(10), caught: all(refresh, add(-1)) }, { balance: 99 }],
+  ['a refreshed entity that the callback had flushed', { inside: all(add(10), flush), caught: all(refresh, add(-1)) }, { balance: 99 }],
+  ['a link of a refreshed entity', { inside: add(10), caught: all(refresh, addTag) }, { tags: 2 }],
+  ['an entity that a query has refreshed', { inside: add(10), caught: all(reload, add(-1)) }, { balance: 99 }],
+  ['a new row that refers to an unchanged entity', { caught: logEntry }, { entries: 2 }],
+  ['a new row from `insert()`', { inside: add(10), caught: (_, em) => em.fork().insert(Entry, { id: 2, account: 1 }).then(() => em.clear()) }, { entries: 2 }],
 ];
+
+const load = (em: EntityManager) => em.findOneOrFail(Account, 1, { populate: ['entries', 'tags'] });
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -193,7 +142,10 @@ forEachDriver(driver => {
   });
   afterAll(() => dropOrm(orm));
 
-  const load = (em: EntityManager) => em.findOneOrFail(Account, 1, { populate: ['entries', 'tags'] });
+  async function stored() {
+    const { balance, status, entries, tags } = await load(orm.em.fork());
+    return { balance, status, entries: entries.length, tags: tags.length };
+  }
 
   async function run(handle: (job: JobOf<typeof plain>) => Promise<void>, definition = plain, em?: EntityManager) {
     await jobs.stageAndFlush(em ?? orm.em.fork(), definition.create({}, { id: 'a' }));
@@ -217,46 +169,39 @@ forEachDriver(driver => {
     };
   }
 
-  test.each(wrong)('a flush after a failed job.transactional() warns of %s', async (_, program, subject) => {
-    await run(handlerOf(program));
+  test.each(wrong)('a flush after a failed job.transactional() refuses %s', async (_, program, entity) => {
+    const { errors } = await run(handlerOf(program));
 
-    expect(warnings.map(({ entity, properties }) => `${entity} ${properties?.join()}`)).toEqual([subject]);
+    expect(errors[0]?.error).toMatchObject({
+      code: 'PERMANENT',
+      message: expect.stringMatching(`entity ${entity} .*job.em.clear`),
+      cause: { message: 'busy' },
+    });
+    expect([(await jobs.get('a'))?.state, await stored()]).toEqual(['failed', unchanged]);
   });
 
-  test.each(right)('a flush after a failed job.transactional() accepts %s', async (_, program) => {
+  test.each(right)('a flush after a failed job.transactional() accepts %s', async (_, program, written) => {
     const { errors } = await run(handlerOf(program));
 
     expect(String(errors[0]?.error)).toBe('Error: busy');
-    expect(warnings).toEqual([]);
+    expect([(await jobs.get('a'))?.state, await stored()]).toEqual(['queued', { ...unchanged, ...written }]);
   });
 
-  test.each([{}, { timeout: '1h' }] as const)(
-    'the warning names the job, and the flush still writes (%j)',
-    async options => {
-      await run(handlerOf({ inside: add(10) }), defineJob<object>()({ name: 'deposit', ...options }) as never);
+  test('a job is retried if its handler catches the refusal, and rethrows the first error', async () => {
+    await run(async job => {
+      const account = await load(job.em);
+      await job
+        .transactional(() => ((account.balance += 10), Promise.reject(new Error('busy'))))
+        .finally(() => job.em.flush().catch(() => {}));
+    });
 
-      expect(warnings).toMatchObject([{ event: 'repeated_changes', id: 'a', name: 'deposit', attempt: 1 }]);
-      expect(warnings[0]!.message).toMatch(/Account \(balance\).*job\.em\.clear\(\)/);
-      expect((await load(orm.em.fork())).balance).toBe(110);
-    },
-  );
-
-  test("a drain in the test's transaction warns too", async () => {
-    await orm.em.fork().transactional(em => run(handlerOf({ inside: add(10) }), plain, em));
-
-    expect(warnings).toMatchObject([{ entity: 'Account' }]);
+    expect([(await jobs.get('a'))?.state, await stored()]).toEqual(['queued', unchanged]);
   });
 
-  test('the advice of the warning records only the failure', async () => {
-    await run(
-      handlerOf({
-        inside: all(add(10), addEntry, addTag),
-        caught: async (_, em) => (em.clear(), failed(await load(em), em)),
-      }),
-    );
+  test("a drain in the test's transaction refuses the flush too", async () => {
+    const { errors } = await orm.em.fork().transactional(em => run(handlerOf({ inside: add(10) }), plain, em));
 
-    const { balance, status, entries, tags } = await load(orm.em.fork());
-    expect([balance, status, entries.length, tags.length, warnings]).toEqual([100, 'failed', 1, 1, []]);
+    expect([errors[0]?.error, await stored()]).toMatchObject([{ code: 'PERMANENT' }, unchanged]);
   });
 
   test.each(['before', 'flushed', 'inside'])(

@@ -75,6 +75,9 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * MikroORM 6, on SQLite and through a pooler, `work` runs to completion first. When the executor stops, `work` may
    * still finish within `abortGrace`.
    *
+   * A rollback doesn't reset entities, so a later flush that writes one which `job.em` held then throws a
+   * `PermanentError`. To record the failure, call `job.em.clear()` and load the entity again.
+   *
    * @throws the signal's reason if the job was cancelled, timed out or lost; the writes of `work` are rolled back
    * @throws AttemptSettledError if it was called before, whatever the result, or after the handler has ended
    * @throws ResultInvalidError if the return value of `work` can't be stored; its writes are rolled back

@@ -1,5 +1,4 @@
 // The environment as an executor calls it. `executor/complete-environment.ts` supplies the optional members.
-import type { Attempt } from './attempt.ts';
 import type { ExecutorEnvironment, LazyEm } from './executor-environment.ts';
 import type { JobStore } from './job-store.ts';
 import type { StepEnvironment } from './step-environment.ts';
@@ -34,7 +33,6 @@ export interface CompleteEnvironment<Em>
     work: (em: Em) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
     cut: AbortSignal,
-    attempt?: Attempt,
     onQuietCommit?: () => void,
   ): Promise<T>;
 }

@@ -1,4 +1,3 @@
-import type { Attempt } from './attempt.ts';
 import type { JobStore } from './job-store.ts';
 
 /** A handler's EntityManager, forked only if it is used: `em.fork()` costs more than many handlers do. */
@@ -75,13 +74,11 @@ export interface ExecutorEnvironment<Em> {
    * @param cut aborted when the transaction will not commit. If the database supports it, the running statement of
    *   `work` is cancelled and later ones are rejected. `settle` rejects in that case anyway, so an environment that
    *   can't interrupt may ignore the signal
-   * @param attempt identifies the job in warnings
    */
   transactional<T>(
     em: Em,
     work: (em: Em) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
     cut: AbortSignal,
-    attempt?: Attempt,
   ): Promise<T>;
 }
