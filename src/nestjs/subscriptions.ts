@@ -159,9 +159,9 @@ function batchOf(method: Method, logger: Logger): Method['metadata']['batch'] {
 }
 
 function batchCallbackOf({ call }: Method): BatchCallback<EntityManager, Message> {
-  return async (unit, messages) => void (await call(messages[0]!, unit, messages));
+  return (unit, messages) => call(messages[0]!, unit, messages) as Promise<void>;
 }
 
 function handleOf({ call }: Method): HandleMessage<EntityManager> {
-  return async (unit, message) => void (await call(message, unit, message));
+  return (unit, message) => call(message, unit, message) as Promise<void>;
 }

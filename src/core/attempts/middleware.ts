@@ -1,3 +1,4 @@
+import { awaitWork, type Abortable } from './await-work.ts';
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
 import type { HandlerResult, RunningJob } from './handler.ts';
 
@@ -44,14 +45,18 @@ export async function throughMiddleware<Em>(
   [outermost, ...rest]: ReadonlyArray<JobMiddleware<Em>>,
   job: MiddlewareJob<Em>,
   handler: () => HandlerResult | Promise<HandlerResult>,
+  attempt?: Abortable,
 ): Promise<HandlerResult> {
   if (outermost === undefined) {
     return handler();
   }
 
-  const nextCall = new NextCall(() => throughMiddleware(rest, job, handler));
+  const nextCall = new NextCall(() => throughMiddleware(rest, job, handler, attempt));
   try {
-    const result = await outermost(job, () => nextCall.next());
+    const result = await awaitWork(
+      outermost(job, () => nextCall.next()),
+      attempt,
+    );
     const own = await nextCall.result();
     return result ?? own;
   } finally {

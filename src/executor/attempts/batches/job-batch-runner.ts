@@ -1,3 +1,4 @@
+import { awaitWork } from '../../../core/attempts/await-work.ts';
 import type { JobBatching } from '../../../core/attempts/batch-handler.ts';
 import type { AttemptAbortedError } from '../../../core/attempts/handler.ts';
 import { loggableError } from '../../../core/basics/error-text.ts';
@@ -207,7 +208,7 @@ export class JobBatchRunner<Em> {
 
     return parts.completion.commit(parts.lazy.em, async em => {
       const jobs = Object.freeze([batchedJob(member, job.payload, job.signal)]);
-      return resultsOf(await batching.work(em, jobs), 1, definition)[0];
+      return resultsOf(await awaitWork(batching.work(em, jobs), member.run), 1, definition)[0];
     });
   }
 

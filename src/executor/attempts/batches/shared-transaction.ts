@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { awaitWork } from '../../../core/attempts/await-work.ts';
 import type { CompleteEnvironment, Tenant } from '../../../core/contracts/executor-contract.ts';
 import type { LazyEm } from '../../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
@@ -106,7 +107,8 @@ export class SharedTransaction<Em> {
     signal.throwIfAborted();
 
     // No member counts as the caller of `cancelBySubject()`. If that reaches one, the batch is split.
-    const work = () => callingAttempt.run(undefined, () => batching.work(em, Object.freeze(jobs)));
+    const work = () =>
+      callingAttempt.run(undefined, () => awaitWork(batching.work(em, Object.freeze(jobs)), this.#aborted));
     return resultsOf(await completingJobs.run(attempts, work), jobs.length, definition);
   }
 

@@ -1,0 +1,134 @@
+import { PermanentError } from '../basics/handler-errors.ts';
+
+/** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
+export interface Abortable {
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Waits for the work that an application's callback has returned. Every callback's return value passes through here,
+ * in the callback's async context and transaction, so that work which hasn't started never counts as done.
+ *
+ * A promise is awaited, as are the query builders of knex and MikroORM 6, which that executes. An Observable is
+ * subscribed to, and resolves to its last value.
+ *
+ * @throws as a rejection, PermanentError for a query builder or iterator; the signal's reason if it ends a subscription
+ */
+export function awaitWork<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined): Promise<T> {
+  return Promise.resolve(returned).then(value => {
+    if (!isObject(value)) return value;
+    if (isObservable(value)) return awaitWork(lastValueOf(value, owner?.signal) as Promise<T>, owner);
+
+    const refusal = Array.isArray(value) ? refusalOfList(value) : refusalOf(value);
+    if (refusal !== undefined) throw new PermanentError(`A handler or callback returned ${refusal}`);
+
+    return value;
+  });
+}
+
+/** Applies `awaitWork()` to each call of `work`. Leaves anything but a function to the caller's validation. */
+export function awaitingWork<Work>(work: Work, owner: Abortable): Work {
+  if (typeof work !== 'function') return work;
+
+  return ((...args: unknown[]) => awaitWork(Reflect.apply(work, undefined, args), owner)) as Work;
+}
+
+interface Observable {
+  subscribe(observer: { next(value: unknown): void; error(error: unknown): void; complete(): void }): {
+    unsubscribe(): void;
+  };
+}
+
+/** By the interop method of RxJS, whose key depends on whether a polyfill had defined `Symbol.observable`. */
+function isObservable(value: object): value is Observable {
+  const { observable } = Symbol as { readonly observable?: symbol };
+
+  return (
+    hasMethod(value, 'subscribe') &&
+    (hasMethod(value, '@@observable') || (observable !== undefined && hasMethod(value, observable)))
+  );
+}
+
+async function lastValueOf(observable: Observable, signal: AbortSignal | undefined): Promise<unknown> {
+  signal?.throwIfAborted();
+  const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+  const abort = () => reject(signal!.reason);
+  let last: unknown;
+  let subscription: ReturnType<Observable['subscribe']> | undefined;
+
+  signal?.addEventListener('abort', abort);
+  try {
+    subscription = observable.subscribe({
+      next: value => (last = value),
+      error: reject,
+      complete: () => resolve(last),
+    });
+    return await promise;
+  } finally {
+    signal?.removeEventListener('abort', abort);
+    subscription?.unsubscribe();
+  }
+}
+
+/** `Promise.all()` returns Observables and builders untouched. */
+function refusalOfList(values: readonly unknown[]): string | undefined {
+  for (const value of values) {
+    if (!isObject(value)) continue;
+    if (isObservable(value)) {
+      return 'an array with an Observable, to which nothing subscribes. Return `forkJoin(observables)`.';
+    }
+
+    const refusal = refusalOf(value);
+    if (refusal !== undefined) return `an array with ${refusal}`;
+  }
+
+  return undefined;
+}
+
+function refusalOf(value: object): string | undefined {
+  if (hasMethod(value, 'execute') && isUnexecutedBuilder(value)) {
+    return 'a query builder instead of its result. Write `await builder.execute()`, and do not return the builder.';
+  }
+  if (hasMethod(value, 'next') && isLazyIterator(value)) {
+    return (
+      'a generator or iterator, whose code runs only when it is read. Write an `async` function without `*`, or read ' +
+      'it with `await Array.fromAsync(iterator)`.'
+    );
+  }
+
+  return undefined;
+}
+
+interface MikroOrmBuilder {
+  readonly type?: string;
+  readonly state?: { readonly finalized?: boolean };
+  readonly connectionType?: string;
+}
+
+function isUnexecutedBuilder(value: object): boolean {
+  // Kysely's builders are immutable, so they don't show whether they have run.
+  if (hasMethod(value, 'toOperationNode')) return true;
+  if (!hasMethod(value, 'getResultList')) return false;
+
+  // `getQuery()` finalizes a builder too, but only `execute()` selects the connection of a write.
+  const { type, state, connectionType } = value as MikroOrmBuilder;
+  const isWrite = type === 'INSERT' || type === 'UPDATE' || type === 'DELETE' || type === 'TRUNCATE';
+  return state?.finalized !== true || (isWrite && connectionType === undefined);
+}
+
+/** The iterator of a collection runs none of the application's code. */
+function isLazyIterator(value: object): boolean {
+  return (
+    (hasMethod(value, Symbol.iterator) || hasMethod(value, Symbol.asyncIterator)) &&
+    !/^\[object (Array|Map|Set) Iterator]$/.test(Object.prototype.toString.call(value))
+  );
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}
+
+/** Asks with `in` first, because a strict proxy throws when a missing property is read. */
+function hasMethod(value: object, key: PropertyKey): boolean {
+  return key in value && typeof (value as Record<PropertyKey, unknown>)[key] === 'function';
+}
