@@ -94,6 +94,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
   /**
    * Suspends the job until all members of the batch have succeeded, failed or been cancelled. It doesn't throw if
    * members fail, or at the timeout: then `pending` is greater than 0.
+   *
+   * @throws StepError, which fails the job, unless a step has called `stageBatch()` for it, if only with an empty array
    */
   waitForBatch(name: StepName<Step>, options: WaitOptions | { readonly timeout: Date }): Promise<BatchCounts>;
 }

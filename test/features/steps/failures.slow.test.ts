@@ -127,6 +127,8 @@ forEachStore(world => {
   });
 
   describe.each(['step', 'transactionalStep'] as const)('the final failure of a parallel `%s`', method => {
+    /** A `Promise.all()` that gets such steps directly is refused. */
+    const all = (steps: Array<Promise<unknown>>) => Promise.all(steps.map(async step => await step));
     const failing = (job: Flow, name: 'a' | 'b', maxAttempts = 1) => job[method](name, soldOut, { maxAttempts });
 
     /** Compensates, and replays once more. @returns the steps whose errors the attempts have caught */
@@ -134,7 +136,7 @@ forEachStore(world => {
       const caught: string[] = [];
       const saga = async (job: Flow) => {
         try {
-          await Promise.all(branches(job));
+          await all(branches(job));
         } catch (error) {
           if (!(error instanceof StepFailedError)) throw error;
           caught.push(error.step);
@@ -194,7 +196,7 @@ forEachStore(world => {
     test('gets new attempts with its siblings if it is not caught, although a branch has gone on', async () => {
       let isBroken = true;
       const handler = await given(world, job =>
-        Promise.all([
+        all([
           job[method]('a', async () => isBroken && soldOut(), { maxAttempts: 1 }),
           job.step('c', ignore).then(() => job[method]('b', async () => isBroken && soldOut(), { maxAttempts: 1 })),
         ]),
@@ -210,7 +212,7 @@ forEachStore(world => {
 
     test('stays final with its siblings if the compensation fails', async () => {
       const saga = (job: Flow) =>
-        Promise.all([failing(job, 'a'), failing(job, 'b')]).catch(() => job.step('c', soldOut, { maxAttempts: 1 }));
+        all([failing(job, 'a'), failing(job, 'b')]).catch(() => job.step('c', soldOut, { maxAttempts: 1 }));
 
       await runToEnd(await given(world, saga));
 
@@ -342,7 +344,6 @@ forEachStore(world => {
 
   test.each<[string, string[], (job: Flow) => Promise<unknown>]>([
     ['a value that JSON loses', ['step_value_lost'], job => job.step('a', () => ({ prices: new Map([[1, 2]]) }))],
-    ['a wait for a batch that was never staged', ['batch_not_staged'], job => job.waitForBatch('batch', aDay)],
     [
       'a wait for an empty batch',
       [],
@@ -351,6 +352,13 @@ forEachStore(world => {
     ],
   ])('%s logs %j', async (_, troubles, handle) => {
     expect([await errorOf(world, handle), world.log.troubles]).toEqual([undefined, troubles]);
+  });
+
+  test('a wait for a batch that was never staged fails the job, even if the handler catches the error', async () => {
+    const error = await errorOf(world, job => job.waitForBatch('batch', aDay).catch(() => {}));
+
+    expect(error).toMatchObject({ code: 'STEP', step: 'batch', message: expect.stringContaining('job.stageBatch()') });
+    expect([await world.stateOf('j'), await world.history('j')]).toEqual(['failed', []]);
   });
 
   test('a wait takes a Date as its timeout', async () => {

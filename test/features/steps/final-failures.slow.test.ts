@@ -5,9 +5,10 @@ import { fail, ignore, type Flow } from './flow.ts';
 import { once, Saga } from './saga.ts';
 import { forEachStore, inMemory } from './support.ts';
 
-type Outcome = 'fails' | 'warns' | 'succeeds';
+type Outcome = 'fails' | 'succeeds';
 
-const bad = (job: Flow, name: 'a' | 'b' = 'a'): Promise<unknown> => job.step(name, fail, once);
+/** Without a suffix, it could not be passed to `Promise.all()`. */
+const bad = (job: Flow, name: 'a' | 'b' = 'a'): Promise<unknown> => job.step(`${name}:1`, fail, once);
 const refuse = () => fail(new PermanentError('could not ship'));
 const good = (job: Flow) => job.step('c', ignore);
 const wrapped = async (step: Promise<unknown>) => void (await step);
@@ -34,10 +35,10 @@ const handlers: Array<[what: string, Outcome, (job: Flow) => unknown]> = [
   ['to be awaited after one that throws', 'fails', job => afterAnother(bad(job, 'b'), bad(job)).catch(ignore)],
   ['in an unawaited function with a `catch()`', 'fails', job => void wrapped(bad(job)).catch(ignore)],
   ['first awaited in `transactional()`', 'fails', job => catchInCompletion(job, bad(job))],
-  ['given only a `catch()`', 'warns', job => void bad(job).catch(ignore)],
-  ['given a chain with a `catch()`', 'warns', job => void bad(job).then(ignore).finally(ignore).catch(ignore)],
-  ['in `Promise.any()`', 'succeeds', job => Promise.any([bad(job), good(job)])],
-  ['in `Promise.race()`', 'succeeds', job => Promise.race([good(job), bad(job)]).then(() => complete(job))],
+  ['given only a `catch()`', 'fails', job => void bad(job).catch(ignore)],
+  ['given a chain with a `catch()`', 'fails', job => void bad(job).then(ignore).finally(ignore).catch(ignore)],
+  ['in `Promise.any()`', 'fails', job => Promise.any([bad(job), good(job)])],
+  ['in `Promise.race()`', 'fails', job => Promise.race([good(job), bad(job)]).then(() => complete(job))],
   ['in `Promise.allSettled()`', 'succeeds', job => Promise.allSettled([bad(job), bad(job, 'b')])],
   ['the second of a caught `Promise.all()`', 'succeeds', job => Promise.all([bad(job, 'b'), wrapped(bad(job))]).catch(() => complete(job))],
   ['passed to `Promise.resolve()` by a handler that stays busy', 'succeeds', job => (void Promise.resolve(bad(job)), turns(10))],
@@ -49,8 +50,7 @@ inMemory(world => {
 
   test.each(handlers)('a failed step that is %s: the job %s', async (_, outcome, handle) => {
     expect(await saga.run(handle)).toBe(outcome === 'fails' ? 'failed' : 'succeeded');
-    expect(saga.errors).toMatchObject(outcome === 'fails' ? [{ code: 'STEP_FAILED', step: 'a' }] : []);
-    expect(world.log.of('step_failure_ignored')).toMatchObject(outcome === 'warns' ? [{ steps: ['a'] }] : []);
+    expect(saga.errors).toMatchObject(outcome === 'fails' ? [{ code: expect.stringMatching(/^STEP/) }] : []);
   });
 
   test('a job does not succeed without an unawaited `transactional()` that has waited for a failure', async () => {
@@ -63,12 +63,12 @@ inMemory(world => {
     expect(state).toBe('failed');
   });
 
-  test('an unawaited `transactional()` completes a job whose optional step has failed', async () => {
+  test('`transactional()` completes a job after the `catch()` of its optional step', async () => {
     let hasRun = false;
     const state = await saga.run(async job => {
-      void bad(job).catch(ignore);
+      void bad(job).catch(() => (hasRun = true));
       await good(job);
-      void job.transactional(async () => void (hasRun = true));
+      await complete(job);
     });
 
     expect([state, hasRun]).toEqual(['succeeded', true]);

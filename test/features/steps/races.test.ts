@@ -1,51 +1,98 @@
 import { expect, test } from '@jest/globals';
 import { testJobs } from '../../../src/testing/index.ts';
+import { turns } from '../../executor/support/latch.ts';
 import { aDay, errorOf, fail, given, ignore, type Flow } from './flow.ts';
+import { once } from './saga.ts';
 import { inMemory } from './support.ts';
 
-const ask = (job: Flow, n: number) => job.step(`a:${n}`, () => n);
+const ask = (job: Flow, n: number, options?: typeof once) => job.step(`a:${n}`, () => turns(n * 3), options);
+const book = (job: Flow, work: () => Promise<unknown>): Promise<unknown> => job.step('c', work);
 const never = () => new Promise<never>(ignore);
 
-async function runPool(job: Flow): Promise<void> {
+async function runPool(job: Flow, items: number, size: number, options?: typeof once): Promise<void> {
   const pool = new Set<Promise<unknown>>();
-  for (const n of [1, 2, 3, 4, 5]) {
-    const step: Promise<unknown> = ask(job, n).finally(() => pool.delete(step));
-    if (pool.add(step).size === 2) await Promise.race(pool);
+  for (let n = 1; n <= items; n++) {
+    const step: Promise<unknown> = ask(job, n, options).finally(() => pool.delete(step));
+    if (pool.add(step).size === size) await Promise.race(pool);
   }
   await Promise.all(pool);
-  await job.step('b', ignore);
 }
 
 inMemory(world => {
-  async function warningsOf(handler: (job: Flow) => unknown, replay: boolean) {
+  /** Runs a handler that calls `next` after `first`. */
+  async function run(first: (job: Flow) => unknown, { replay = false, next = book } = {}) {
     const kit = testJobs(world.jobs);
+    const effects: string[] = [];
+    const handler = await given(world, async job => (await first(job), next(job, async () => effects.push('booked'))));
     kit.clock.restore();
-    await kit.drain({ handlers: [await given(world, handler)], replay });
+    const { errors } = await kit.drain({ handlers: [handler], replay });
 
-    return world.log.of('step_in_race');
+    return { state: await world.stateOf('j'), error: errors.at(-1)?.error, effects };
   }
 
+  const refused = (advice: string) => ({
+    state: 'failed',
+    error: { code: 'STEP', step: 'a', message: expect.stringContaining(advice) },
+    effects: [],
+  });
+  const race = (job: Flow) => Promise.race([ask(job, 1), ask(job, 2)]);
+
   test.each<[string, (job: Flow) => unknown]>([
-    ['a race of two steps', job => Promise.race([ask(job, 1), ask(job, 2)])],
+    ['a race of two steps', race],
+    ['a race whose loser has ended', job => race(job).then(() => turns(20))],
+    ['a race of steps with different names', job => Promise.race([job.step('a', ignore), job.step('b', ignore)])],
     ['`Promise.any()` of two steps', job => Promise.any([ask(job, 1), ask(job, 2)])],
     ['a race of a step and a timer', job => Promise.race([ask(job, 1), never()])],
     ['a race of chained steps', job => Promise.race([ask(job, 1).then(String), ask(job, 2).then(String)])],
-    ['a race before a wait', job => Promise.race([ask(job, 1), never()]).then(() => job.waitForSignal('go', aDay))],
-    ['a race before an error', job => Promise.race([ask(job, 1), never()]).then(() => fail())],
+    ['a race before a wait', job => race(job).then(() => job.waitForSignal('go', aDay))],
     [
       'a loop of races with a timer',
       async job => {
         for (const n of [1, 2]) await Promise.race([ask(job, n), never()]);
       },
     ],
-  ])('%s logs `step_in_race` once, without the suffix', async (_, handler) => {
-    expect(await warningsOf(handler, false)).toMatchObject([{ level: 'warn', id: 'j', attempt: 1, step: 'a' }]);
+  ])('%s fails the job before the next step', async (_, first) => {
+    expect(await run(first)).toMatchObject(refused('Race inside one step'));
   });
 
+  test.each<[string, typeof book]>([
+    ['calls `once()`', (job, work) => job.once('key', { ttl: '1d' }, work)],
+    ['calls `transactional()`', (job, work) => job.transactional(async () => void (await work()))],
+    ['catches the error', (job, work) => book(job, work).catch(ignore)],
+    ['returns', async () => {}],
+  ])('a race fails the job if the handler then %s', async (_, next) => {
+    expect(await run(race, { next })).toMatchObject(refused('Race inside one step'));
+  });
+
+  test('an error after a race is not retried, and becomes the cause', async () => {
+    const result = await run(job => race(job).then(() => fail()));
+
+    expect(result).toMatchObject({ state: 'failed', error: { code: 'STEP', cause: { message: 'boom' } } });
+  });
+
+  test.each(['step', 'transactionalStep'] as const)(
+    '`Promise.all()` of a %s with its own attempts fails the job before it begins',
+    async method => {
+      let runs = 0;
+      const result = await run(job =>
+        Promise.all([job[method]('a', async () => runs++, once), turns(3)]).catch(ignore),
+      );
+
+      expect([result, runs]).toMatchObject([refused('job.parallel('), 0]);
+    },
+  );
+
   const rightPrograms: Array<[string, (job: Flow) => unknown]> = [
-    ['`Promise.all()`', job => Promise.all([ask(job, 1), ask(job, 2)])],
-    ['`Promise.allSettled()`', job => Promise.allSettled([ask(job, 1), ask(job, 2)])],
-    ['`job.parallel()`', job => job.parallel([() => ask(job, 1), async () => ask(job, 2)])],
+    ['`Promise.all()`', job => Promise.all([job.step('a', ignore), job.step('b', ignore)])],
+    [
+      '`Promise.all()` of a caught step',
+      job => Promise.all([job.step('a', () => fail(), once).catch(ignore), ask(job, 1)]),
+    ],
+    [
+      '`Promise.allSettled()`',
+      job => Promise.allSettled([job.step('a', () => fail(), once), job.step('b', ignore, once)]),
+    ],
+    ['`job.parallel()`', job => job.parallel([() => job.step('a', ignore, once), async () => ask(job, 2)])],
     ['a step that a function named `race` returns', job => (async function race() { return ask(job, 1); })()], // prettier-ignore
     ['a step with `finally()`', job => ask(job, 1).finally(ignore)],
     ['a race inside a step', job => job.step('a', () => Promise.race([Promise.resolve(1), never()]))],
@@ -53,14 +100,24 @@ inMemory(world => {
       'a step that stores the winner of others',
       job => ((...steps) => job.step('b', () => Promise.race(steps)))(ask(job, 1), ask(job, 2)),
     ],
-    ['a pool that limits concurrency', runPool],
+    ['a pool that limits concurrency', job => runPool(job, 5, 2)],
+    ['a pool of steps with their own attempts', job => runPool(job, 5, 2, once)],
+    ['a pool that never fills', job => runPool(job, 1, 2, once)],
+    ['a pool that its last step fills', job => runPool(job, 2, 2)],
+    ['a pool with one place', job => runPool(job, 3, 1)],
   ];
 
   test.each(
     rightPrograms.flatMap(([title, handler]) => [false, true].map(replay => [title, replay, handler] as const)),
-  )('%s logs nothing (replay: %s)', async (_, replay, handler) => {
-    expect(await warningsOf(handler, replay)).toEqual([]);
-    expect(await world.stateOf('j')).toBe('succeeded');
+  )('%s succeeds (replay: %s)', async (_, replay, first) => {
+    expect(await run(first, { replay })).toEqual({ state: 'succeeded', error: undefined, effects: ['booked'] });
+  });
+
+  test('a pool whose first step fails is retried', async () => {
+    const steps = (job: Flow) => [job.step('a:0', () => fail()), ask(job, 2)];
+    const result = await run(job => Promise.race(steps(job).map(step => step.finally(ignore))));
+
+    expect(result).toMatchObject({ state: 'queued', error: { message: 'boom' } });
   });
 
   test("a race is found with the application's own stack settings, which stay", async () => {
@@ -70,7 +127,7 @@ inMemory(world => {
     Object.assign(Error, { stackTraceLimit: 0, prepareStackTrace: own });
 
     try {
-      expect(await warningsOf(job => Promise.race([ask(job, 1), never()]), false)).toHaveLength(1);
+      expect((await run(race)).state).toBe('failed');
       expect(settings()).toEqual([0, own]);
     } finally {
       Object.assign(Error, { stackTraceLimit, prepareStackTrace });

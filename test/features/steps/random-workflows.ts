@@ -35,7 +35,7 @@ const extended = defineWorkflow<typeof payload>()({ ...common, repeatedSignals: 
 
 const ofCrashes = ['attempt_lost', 'late_result'];
 /** No generated workflow makes these mistakes. */
-const ofMistakes = ['step_in_race', 'signal_unread'];
+const ofMistakes = ['signal_unread'];
 
 interface JobOptions extends RunOptions {
   readonly replay?: boolean;

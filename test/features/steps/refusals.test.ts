@@ -34,7 +34,7 @@ const retried: Case[] = [
   ['a cursor that does not move', job => job.iterate('pages', { id: 1 }, async () => ({ id: 1 })), 'STEP', 'Return the next cursor'],
   ['members outside a step', job => job.stageBatch(job.em, 'batch', []), 'STEP', '`job.transactionalStep()`'],
   ['members in a plain step', job => job.step('a', () => job.stageBatch(job.em, 'batch', [])), 'STEP', '`job.transactionalStep()`'],
-  ['members after their wait', job => job.waitForBatch('batch', aDay).then(() => staging()(job)), 'STEP', 'takes no more members'],
+  ['members after their wait', job => job.transactionalStep('c', em => job.stageBatch(em, 'batch', [])).then(() => job.waitForBatch('batch', aDay)).then(() => staging()(job)), 'STEP', 'takes no more members'],
   ['members under the name of a step', job => job.step('batch', ignore).then(() => staging()(job)), 'STEP', 'a new name'],
   ['a member of another scope', staging(member.create(1, { scope: 'other' })), 'INVALID_SUBMISSION', '`{ scope: job.scope }`'],
   ['a member that is not kept', staging(member.create(1, { keep: 'nothing' })), 'INVALID_SUBMISSION', '`keep`'],

@@ -313,6 +313,7 @@ forEachStore(world => {
       const handler = await given(world, async job => {
         await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [member.create(1, { id: 'm' })]));
         await job.transactionalStep('b', em => job.stageBatch(em, 'batch', [member.create(1, { id: 'm' })]));
+        await job.transactionalStep('c', em => job.stageBatch(em, 'batch:empty', []));
         counts.push(await job.waitForBatch('batch', { timeout: '1h' }), await job.waitForBatch('batch:empty', aDay));
       });
       await world.drain(handler);

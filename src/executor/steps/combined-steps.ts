@@ -1,0 +1,81 @@
+import { listedName, permanentStepError, type StepError } from '../../core/job/steps.ts';
+import type { StepCall } from './step-calls.ts';
+import type { Combinator } from './step-promise.ts';
+import type { StepSequence } from './step-sequence.ts';
+
+/**
+ * Fails the job if its handler passes steps to a promise combinator whose result depends on timing. A pool that limits
+ * concurrency is safe, because it ignores the winner. Its steps differ only in their suffix.
+ */
+export class CombinedSteps {
+  readonly #sequence: StepSequence;
+  /** The listed names of the steps that run in a pool. */
+  readonly #pooled = new Set<string>();
+  /** The steps of the races since the last check. */
+  readonly #raced = new Set<StepCall>();
+
+  constructor(sequence: StepSequence) {
+    this.#sequence = sequence;
+  }
+
+  passed(call: StepCall, combinator: Combinator, hasOwnAttempts: boolean): void {
+    // The checkpoint of an enclosing step stores the result, so a retry can't differ.
+    if (this.#sequence.enclosing !== undefined) return;
+
+    if (combinator !== 'all') {
+      if (!this.#pooled.has(nameOf(call))) this.#raced.add(call);
+    } else if (hasOwnAttempts && !call.observers.hasCatch && !hasSuffix(call)) {
+      this.#sequence.fail(joinError(nameOf(call)));
+    }
+  }
+
+  /**
+   * Call before the handler can act on a winner: in a step, `once()` or `transactional()`, or when it has ended. Only
+   * then does a pool differ from a race.
+   *
+   * @param next the step that it calls
+   * @param options the error with which it has ended
+   */
+  checkRaces(next?: StepCall, options?: ErrorOptions): void {
+    if (this.#raced.size === 0 || this.#sequence.suspension !== null) return;
+
+    const raced = [...this.#raced];
+    const name = nameOf(raced[0]!);
+    this.#raced.clear();
+    const isRefilled = next !== undefined && nameOf(next) === name && raced.some(call => call.observers.isInRace);
+    // A pool attaches a callback that removes each step.
+    const isDrained = raced.every(call => call.observers.isChained && !this.#sequence.inFlight.has(call));
+
+    if (!raced.every(call => hasSuffix(call) && nameOf(call) === name) || !(isRefilled || isDrained)) {
+      this.#sequence.fail(raceError(name, options));
+    } else if (isRefilled) {
+      this.#pooled.add(name);
+    }
+  }
+}
+
+function joinError(step: string): StepError {
+  return permanentStepError(
+    step,
+    `The step "${step}" has its own \`maxAttempts\`, and was passed to \`Promise.all()\`. That rejects while other ` +
+      'branches are running, so their steps could follow the compensation. Use `job.parallel([() => job.step(…), …])`.',
+  );
+}
+
+function raceError(step: string, options: ErrorOptions | undefined): StepError {
+  return permanentStepError(
+    step,
+    `The step "${step}" was passed to \`Promise.race()\` or \`Promise.any()\`, whose winner isn't stored, so a retry ` +
+      'could take the other path too. Race inside one step, and use `AbortSignal.timeout()` there for a time limit.',
+    options,
+  );
+}
+
+/** The name hasn't been validated yet. */
+function nameOf({ name }: { readonly name: unknown }): string {
+  return listedName(String(name)).slice(0, 128);
+}
+
+function hasSuffix({ name }: { readonly name: unknown }): boolean {
+  return listedName(String(name)) !== name;
+}
