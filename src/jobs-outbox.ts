@@ -8,6 +8,7 @@ import {
   type Message,
   type OutboxOptions,
 } from './core/messages/message.ts';
+import { refuseMissingId } from './adapter/transactions/state/missing-id.ts';
 import { publicationOf, withTrace, type Publication, type Traced } from './core/messages/publication.ts';
 import type { JobsTelemetry } from './core/telemetry/telemetry.ts';
 
@@ -50,6 +51,7 @@ export function outboxOf(
   const add = (em: EntityManager, prepare: () => Publication[]) => {
     return adapter.inTransactionOf(em, async () => {
       const publications = prepare();
+      refuseMissingId(em, 'message', publications);
       const jobs = publications.flatMap(publication => publication.jobs);
       if (telemetry === undefined || jobs.length === 0) return adapter.addMessages(em, publications);
 
@@ -65,7 +67,7 @@ export function outboxOf(
     add: (em, message, options) => add(em, () => [publicationOf(message, options, traced)]),
     addAndFlush: (em, messages, options) => {
       return adapter.stageAndFlush(em, 'outbox.addAndFlush', () => {
-        const publications = deferredPublications(messages, options, traced);
+        const publications = deferredPublications(em, messages, options, traced);
         return transaction => add(transaction, publications);
       });
     },
@@ -74,6 +76,7 @@ export function outboxOf(
 
 /** Validates the arguments of `addAndFlush()` as far as is possible before the flush. */
 function deferredPublications(
+  em: EntityManager,
   given: Messages | (() => Messages),
   options: OutboxOptions | undefined,
   traced: Traced,
@@ -84,6 +87,7 @@ function deferredPublications(
     );
   if (typeof given !== 'function') {
     const publications = publicationsOf(given);
+    refuseMissingId(em, 'message', publications);
     return () => publications;
   }
 

@@ -6,7 +6,8 @@ import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import { cancelJobIdIn, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
-import { brokenRule, validatedText, type ResultOption } from '../core/job/result.ts';
+import { schemaOf, type ResultOption } from '../core/job/result.ts';
+import { brokenRule, prepareValue } from '../core/job/stored-value.ts';
 import { freeRoundOf, isRepeatedSignal, refuseSuffix, roundName, roundOf } from '../core/job/signal-rounds.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import type { SchemaInput } from '../core/job/standard-schema.ts';
@@ -234,7 +235,7 @@ export function checkedSignal(definition: AnyDefinition, name: string, value: un
 /** The error omits the value, which may be personal data. */
 export function signalValueText(name: string, value: unknown, schema: ResultOption): string {
   try {
-    return validatedText(value, schema);
+    return prepareValue(value, 'signal', schemaOf(schema)).text;
   } catch (error) {
     const problem = brokenRule(error, 'value');
     throw new InvalidOptionError('value', "be JSON that matches the signal's schema", undefined, {

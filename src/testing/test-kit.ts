@@ -7,6 +7,7 @@ import {
   type Micros,
   type SettableClock,
 } from '../core/basics/clock.ts';
+import { parseJson } from '../core/input/parse-json.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { testBench, type StagedText, type TestBench } from '../core/contracts/test-bench.ts';
@@ -125,7 +126,7 @@ export interface StagedJob<P> extends JobSnapshot {
 
 /** @throws PayloadInvalidError when a stored payload doesn't fit the definition's schema */
 function stagedJob({ job, payload }: StagedText, definition: AnyDefinition | undefined): StagedJob<unknown> {
-  const parsed: unknown = definition === undefined ? JSON.parse(payload) : definition.parse(payload);
+  const parsed: unknown = definition === undefined ? parseJson(payload) : definition.parse(payload);
 
   return Object.freeze({ ...job, payload: parsed, payloadText: payload });
 }

@@ -23,3 +23,23 @@ export function readDocument(document: string): Message {
   const { id, name, version, content } = read as Message;
   return { id, name, version, content };
 }
+
+/** Lenient decoders, such as `toString()` in a `read` function, write U+FFFD for bytes that aren't UTF-8. */
+export function hasReplacement({ content, id, name, version }: Message): boolean {
+  return [content, id, name, version].some(field => typeof field === 'string' && field.includes('\ufffd'));
+}
+
+const strictDecoder = new TextDecoder('utf-8', { fatal: true });
+
+/** @throws InvalidMessageError if the body is text in another encoding than UTF-8 */
+export function checkEncoding(body: Uint8Array): void {
+  // Control bytes mark a compressed or binary body, which `read` has decoded itself.
+  if (body.some(byte => byte < 9)) return;
+
+  try {
+    strictDecoder.decode(body);
+  } catch (cause) {
+    const rule = "be valid UTF-8. Decode another encoding in `read`, as with `new TextDecoder('windows-1252')`";
+    throw new InvalidMessageError('body', rule, { cause });
+  }
+}

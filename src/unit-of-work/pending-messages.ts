@@ -1,6 +1,7 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Session } from '../adapter/sql/session.ts';
 import { tablesOf, type Tables } from '../adapter/sql/tables.ts';
+import { refuseMissingId } from '../adapter/transactions/state/missing-id.ts';
 import {
   assertSameMessage,
   assertStorable,
@@ -63,6 +64,7 @@ export class PendingMessages<Em extends EntityManager> implements MessageBuffer 
   add(message: Message, options: OutboxOptions | undefined, em: EntityManager, addedIn: TransactionRecord): void {
     const { dialect, traced, telemetry } = this.#dependencies;
     const publication = publicationOf(message, options, traced);
+    refuseMissingId(em, 'message', [publication]);
     if (publication.row !== null) assertStorable(publication.row, dialect);
 
     this.#checkRepeated(publication);

@@ -238,14 +238,18 @@ for (const broker of rawServers) {
       test.each([
         ['the relay’s format', undefined],
         ['`read`', readWith(() => ({}))],
-      ])('a body that is not UTF-8 is logged with %s, unlike a real replacement character', async (_, read) => {
+      ])('a body that is not UTF-8 is unreadable with %s, unlike a real replacement character', async (_, read) => {
         await service();
         await billing.queue.send(Buffer.from(bodyOf('latin1', 'Köln'), 'latin1'));
         await billing.queue.send(bodyOf('utf8', 'K\ufffdln'));
-        await billing.start(() => {}, { read, keepDeadLetters: false });
+        await billing.start(() => {}, { read });
 
-        await eventually(() => billing.ids.length === 2);
-        expect(billing.log.of('message_not_utf8')).toMatchObject([{ level: 'warn', messageId: 'latin1' }]);
+        await billing.untilRejected(1);
+        await eventually(() => billing.ids.length === 1);
+        expect(billing.ids).toEqual(['utf8']);
+        expect(await billing.listed()).toMatchObject([
+          { name: 'unreadable', lastError: expect.stringContaining('UTF-8') },
+        ]);
       });
 
       test('an envelope may begin with a byte order mark', async () => {

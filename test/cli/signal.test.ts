@@ -72,7 +72,9 @@ test.each([
   ['Nothing was piped', ['-'], undefined],
   ['larger than 8 MiB', ['-'], Array<Buffer>(9).fill(Buffer.alloc(2 ** 20, ' '))],
   ['Invalid JSON in standard input', ['-'], [Buffer.from('{"a":1,}')]],
-  ['is read as 12345678901234567000', ['-'], [Buffer.from('[12345678901234567890]')]],
+  ['is read as Infinity', ['-'], [Buffer.from('[1e400]')]],
+  ['The key "a" is repeated', ['{"a":1,"a":2}'], undefined],
+  ['The value is empty', [''], undefined],
   ['"nix.json": file not found', ['--file', 'nix.json'], undefined],
   ['EISDIR', ['--file', '.'], undefined],
   ['Specify one value', ['true', '--file', '-'], [Buffer.from('false')]],
@@ -85,8 +87,7 @@ test.each([
 test.each([
   [[], 'null', /Piped input is ignored/],
   [['null'], 'null', /^$/],
-  [['{"id":12345678901234567890}'], '{"id":12345678901234567000}', /is read as 12345678901234567000/],
-  [['{"a":1,"a":2}'], '{"a":2}', /The key "a" is repeated/],
+  [['{"id":12345678901234567890}'], '{"id":12345678901234567890}', /^$/],
   [['"Zo\ufffd"'], '"Zo\ufffd"', /U\+FFFD/],
 ])('beside a pipe, the arguments %j send %s and warn with %s', async (args, value, warning) => {
   expect(await send(args, [Buffer.from('true')])).toMatchObject({ code: 0, err: expect.stringMatching(warning) });

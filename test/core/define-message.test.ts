@@ -68,7 +68,7 @@ describe('create()', () => {
 
   test.each<[string, string, () => unknown]>([
     ['payload', 'orderId', () => placed.create({ orderId: '1' } as never)],
-    ['payload', '`ids` is [object Set]', () => untyped().create({ ids: new Set() })],
+    ['payload', '`ids` is an instance of Set', () => untyped().create({ ids: new Set() })],
     ['payload', '1,000,000 bytes', () => untyped().create('x'.repeat(1_000_000))],
     ['key', 'addAndFlush()', () => untyped({ key: (x: { id: 1 }) => `order:${x.id}` }).create({})],
     ['key', '42', () => untyped({ key: () => 42 }).create({})],

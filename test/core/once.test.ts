@@ -1,7 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
-import { ResultInvalidError } from '../../src/core/basics/handler-errors.ts';
-import { resolveOnce, storedValue, valueText, waitForKeyMs } from '../../src/core/attempts/once-options.ts';
+import { resolveOnce, waitForKeyMs } from '../../src/core/attempts/once-options.ts';
 
 const work = async () => {};
 const ttl = '1h' as const;
@@ -42,38 +41,6 @@ describe('the input of job.once()', () => {
 
     expect(resolve).toThrow(InvalidOptionError);
     expect(resolve).toThrow(expect.objectContaining({ option }));
-  });
-});
-
-describe('the result of job.once()', () => {
-  test.each([
-    [undefined, undefined],
-    [null, null],
-    ['text', 'text'],
-    [0, 0],
-    [{ at: new Date(0), gone: undefined }, { at: '1970-01-01T00:00:00.000Z' }],
-    ['\u0000\ud800', '\u0000\ud800'],
-  ])('is stored and returned as JSON (%#)', (value, expected) => {
-    const text = valueText('k', value);
-
-    expect(text?.isWellFormed() ?? true).toBe(true);
-    expect(text ?? '').not.toContain('\u0000');
-    expect(storedValue(text)).toEqual(expected);
-  });
-
-  const circle: Record<string, unknown> = {};
-  circle.self = circle;
-
-  test.each([[1n], [circle], [() => {}], [Symbol('x')], [{ cents: NaN }], [{ toJSON: () => { throw new Error('x'); } }]])(
-    'is rejected if it is not JSON (%#)',
-    value => {
-      expect(() => valueText('k', value)).toThrow(ResultInvalidError);
-    },
-  ); // prettier-ignore
-
-  test('is limited to a million bytes of JSON', () => {
-    expect(valueText('k', 'ä'.repeat(499_999))).toHaveLength(500_001);
-    expect(() => valueText('k', 'ä'.repeat(499_999) + 'x')).toThrow(ResultInvalidError);
   });
 });
 

@@ -4,7 +4,7 @@ import { defineJob } from '../../src/core/job/define-job.ts';
 import { InvalidSubmissionError } from '../../src/core/basics/errors.ts';
 import { PayloadInvalidError } from '../../src/core/basics/handler-errors.ts';
 import type { StandardSchema } from '../../src/core/job/standard-schema.ts';
-import { jsonText, isPlainData, payloadText } from '../../src/core/job/payload.ts';
+import { jsonText } from '../../src/core/job/json-text.ts';
 import { spawnNode } from '../support/child.ts';
 import { randomNumbers } from '../support/random.ts';
 import { sendMail } from './builders.ts';
@@ -30,7 +30,7 @@ describe('an oversize payload', () => {
 
   test('is detected by the exact size of its JSON text', () => {
     const random = randomNumbers(14);
-    const leaves = [undefined, null, 7, '', 'é"', Buffer.from('abc'), new Date(0), () => 1];
+    const leaves = [null, 7, '', 'é"', Buffer.from('abc'), new Date(0), { a: undefined, b: () => 1 }];
     const valueOf = (depth: number): unknown => {
       const members = Array.from({ length: random() * 4 }, () => (depth === 0 ? pick() : valueOf(depth - 1)));
       return random() < 0.5 ? members : Object.fromEntries(members.map((member, index) => [`key${index}`, member]));
@@ -41,8 +41,8 @@ describe('an oversize payload', () => {
       const value = valueOf(round % 4);
       const text = JSON.stringify(value);
 
-      expect(jsonText(value, Buffer.byteLength(text))).toBe(text);
-      expect(jsonText(value, Buffer.byteLength(text) - 1)).toBeNull();
+      expect(jsonText(value, { maxBytes: Buffer.byteLength(text) }).text).toBe(text);
+      expect(() => jsonText(value, { maxBytes: Buffer.byteLength(text) - 1 })).toThrow('1,000,000 bytes');
     }
   });
 });
@@ -68,19 +68,19 @@ describe('a value becomes JSON text', () => {
   });
 
   test.each<[string, unknown, string]>([
-    ['undefined', undefined, 'not undefined, a function or a symbol'],
-    ['a function', () => 1, 'not undefined, a function or a symbol'],
-    ['a symbol', Symbol('x'), 'not undefined, a function or a symbol'],
-    ['a toJSON that returns nothing', { toJSON: () => undefined }, 'not undefined, a function or a symbol'],
+    ['undefined', undefined, 'the payload is undefined'],
+    ['a function', () => 1, 'the payload is a function'],
+    ['a symbol', Symbol('x'), 'the payload is a symbol'],
+    ['a toJSON that returns nothing', { toJSON: () => undefined }, 'the payload is undefined'],
     ['NaN', NaN, 'only finite numbers; the payload is NaN'],
     ['NaN deep inside', { a: [{ amount: NaN }] }, 'only finite numbers; `a[0].amount` is NaN'],
     ['Infinity', [Infinity], 'only finite numbers; `[0]` is Infinity'],
     ['an invalid Date', new Date(NaN), 'only valid Dates; the payload is an invalid Date'],
     ['an invalid Date deep inside', { a: { due: new Date('x') } }, 'only valid Dates; `a.due` is an invalid Date'],
-    ['undefined in a list', { lines: [{ at: new Date(0), sku: ['x'] }, { of: { toJSON: () => [1, undefined] } }] }, 'in an array; `lines[1].of[1]` is undefined'],
-    ['a Map', new Map(), 'values that JSON can represent; the payload is [object Map]'],
-    ['a BigInt', { a: 10n }, 'no BigInt'],
-    ['a cycle', cycle(), 'no cycle'],
+    ['undefined in a list', { lines: [{ at: new Date(0), sku: ['x'] }, { of: { toJSON: () => [1, undefined] } }] }, '`lines[1].of[1]` is undefined'],
+    ['a Map', new Map(), 'values that JSON can represent; the payload is an instance of Map'],
+    ['a BigInt', { a: 10n }, '`a` is a bigint'],
+    ['a cycle', cycle(), '`[0].list` refers to an object that contains it'],
     ['a toJSON that throws', { toJSON: refuse }, 'no `toJSON` that throws'],
     ['a getter that throws', { get a() { return refuse(); } }, 'no `toJSON` that throws'],
     ['a revoked proxy', revoked(), 'no `toJSON` that throws'],
@@ -226,11 +226,14 @@ describe('a schema', () => {
     ['that promises', aSchema(async value => ({ value }))],
     ['that promises and breaks it', aSchema(() => Promise.reject(new Error('later')))],
     ['with a promise of another realm', aSchema(() => ({ then: () => {} }) as unknown as Promise<never>)],
+    ['of zod with a transform that throws', z.string().transform(text => new URL(text))],
     ['of zod with an asynchronous check', z.string().refine(async () => true)],
   ])('%s is rejected, on submit and before a handler', async (_, schema) => {
     const definition = defineJob({ name: 'a', schema });
 
-    expect(() => definition.create('x' as never)).toThrow(expect.objectContaining({ field: 'schema' }));
+    expect(() => definition.create('x' as never)).toThrow(
+      expect.objectContaining({ field: 'schema', message: expect.stringMatching(/asynchronous.*threw/) }),
+    );
     expect(() => definition.parse('"x"')).toThrow(PayloadInvalidError);
   });
 
@@ -299,11 +302,9 @@ function aSchema(validate: StandardSchema['~standard']['validate']): StandardSch
   return { '~standard': { version: 1, vendor: 'test', validate } };
 }
 
-const maxBytes = 1_000_000;
+const payloadText = (value: unknown) => sendMail.create(value).payload;
 
 test('a value gives the same text or error, and runs the same code, with and without the fast path', async () => {
-  let plain = 0;
-
   await forSeeds(3000, random => {
     const seed = random.integer(0, 2 ** 30);
     const limit = random.integer(1, 150);
@@ -313,31 +314,10 @@ test('a value gives the same text or error, and runs the same code, with and wit
       return { result: described(resultOrError(() => serialize(value))), calls };
     };
 
-    for (const serialize of [payloadText, (value: unknown) => jsonText(value, limit)]) {
+    for (const serialize of [payloadText, (value: unknown) => jsonText(value, { maxBytes: limit })]) {
       expect(outcomeOf(serialize, {})).toEqual(outcomeOf(serialize, forcesReplacer));
     }
-    plain += Number(isPlainData(aValue(new Random(seed), [], 3), maxBytes));
   });
-
-  expect(isPlainData(forcesReplacer, maxBytes)).toBe(false);
-  expect(plain).toBeGreaterThan(1000);
-  expect(plain).toBeLessThan(2500);
-});
-
-test('typical payloads take the fast path', () => {
-  const order = { id: 'o-1', note: undefined, at: new Date(0), lines: [{ price: 1.5, isGift: false, tag: null }] };
-
-  class Address {
-    city = 'Brno';
-  }
-
-  expect(isPlainData([order, new Address(), Object.create(null)], maxBytes)).toBe(true);
-});
-
-test('the inspection of a shared object ends at the size limit, even if all its properties are omitted', () => {
-  const omitted = Object.fromEntries(Array.from({ length: 100 }, (_, index) => [index, undefined]));
-
-  expect(isPlainData(Array(100).fill(omitted), 1000)).toBe(false);
 });
 
 test.each(['toJSON', 'toISOString'] as const)("the result of a replaced Date's %s is checked", method => {
@@ -386,7 +366,7 @@ function anOddValue(random: Random, calls: string[], inner: unknown): unknown {
   return random.oneOf<() => unknown>([
     () => random.oneOf([NaN, Infinity, 1n, Symbol(), () => 1]),
     builtIn,
-    () => Object.setPrototypeOf(Object.assign(builtIn(), { inner }), random.oneOf([Object.prototype, null])),
+    () => Object.assign(builtIn(), { inner }),
     () => Object.defineProperty({}, 'a', getter),
     () => Object.defineProperty([1], 0, getter),
     () => Object.defineProperty(random.oneOf([{}, [], new Date(0)]), 'toJSON', { value: called('toJSON') }),

@@ -106,16 +106,16 @@ describe("a signal's JSON", () => {
     text => expect(hasLoss(text)).toBe(false),
   );
 
-  test.each(['9007199254740993', '1e400', '1e-400', '1.000000000000000001', '{"a":{},"\\u0061" :1}'])(
+  test.each(['9007199254740993.0', '1e400', '1e-400', '1.000000000000000001', '{"a":{},"\\u0061" :1}'])(
     '%s is reported as changed',
     text => expect(hasLoss(text)).toBe(true),
   );
 
   test('names its first five losses, and counts the others', () => {
-    const numbers = Array.from({ length: 6 }, (_, index) => `1234567890123456789${index}`);
+    const numbers = Array.from({ length: 6 }, (_, index) => `1234567890123456789.${index + 1}`);
 
     expect(parseSignalValue(`{"a":1,"a":[${numbers.join()}]}`)).toMatchObject({
-      loss: expect.stringMatching(/^The key "a" is repeated.* 12345678901234567893 is read as .* 5 of 7 /),
+      loss: expect.stringMatching(/^The key "a" is repeated.* 1234567890123456789.4 is read as .* 5 of 7 /),
     });
   });
 
@@ -132,10 +132,10 @@ describe("a signal's JSON", () => {
     });
   });
 
-  test('reports an integer exactly if another one would be stored', async () => {
+  test('keeps the digits of every integer', async () => {
     await forSeeds(500, random => {
       const text = [random.integer(1, 9), ...random.array(13, 19, () => random.integer(0, 9))].join('');
-      expect(hasLoss(text)).toBe(BigInt(JSON.stringify(JSON.parse(text))) !== BigInt(text));
+      expect([hasLoss(text), String((parseSignalValue(text) as { value: bigint }).value)]).toEqual([false, text]);
     });
   });
 });

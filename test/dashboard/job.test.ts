@@ -8,7 +8,7 @@ import { everything, textOf, Visitor } from './support/visitor.ts';
 
 const charge = defineJob({
   name: 'card.charge',
-  schema: z.object({ amount: z.number().positive(), card: z.string() }),
+  schema: z.object({ amount: z.coerce.number().positive(), card: z.string() }),
 });
 const payload = '{"amount":9007199254740993,"card":"4111"}';
 

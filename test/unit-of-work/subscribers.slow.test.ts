@@ -51,21 +51,6 @@ forEachDriver(driver => {
       });
     });
 
-    test('warns once of fields that the schema strips, without their values', async () => {
-      const schema = z.object({ id: z.number() });
-      const user = { id: 1, passwordHash: 'secret' };
-      const joined = defineMessage({ name: 'joined', schema, key: null });
-      const exact = defineMessage({ name: 'exact', schema, key: null });
-      const local = defineMessage({ name: 'local', schema, local: true });
-      for (const each of [joined.create(user), joined.create(user), exact.create({ id: 1 }), local.create(user)]) {
-        await transaction(add => add(each));
-      }
-
-      expect(app.logged.filter(({ event }) => event === 'message_has_extra_fields')).toEqual([
-        { event: 'message_has_extra_fields', name: 'joined', version: '1', fields: ['passwordHash'] },
-      ]);
-    });
-
     test("commits both if it isn't awaited", async () => {
       await transaction(add => void add(message));
 

@@ -25,6 +25,7 @@ import type { Effect, EffectsOf } from '../transactions/state/savepoint-log.ts';
 import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 import type { CommitWatch } from './commit-watch.ts';
 import { insertInTurn } from './key-turns.ts';
+import { refuseMissingId } from '../transactions/state/missing-id.ts';
 import { subscribe } from '../transactions/transaction-lifecycle.ts';
 
 /**
@@ -209,7 +210,13 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
   };
   const control = jobControlOf(scope, withStores);
   const all = recurringControlOf(control.scope, withStores, parts.clock);
-  const recurring = Object.freeze({ upsert: all.upsert.bind(all), remove: all.remove.bind(all) });
+  const upsert: typeof all.upsert = (id, options) => {
+    return callInTransaction(callers, given, async () => {
+      refuseMissingId(given, 'job', [Object(options?.job) as object]);
+      return all.upsert(id, options as never);
+    });
+  };
+  const recurring = Object.freeze({ upsert, remove: all.remove.bind(all) });
 
   return Object.freeze({ ...control, recurring });
 }

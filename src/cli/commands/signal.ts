@@ -1,4 +1,5 @@
 import fs from 'node:fs';
+import { stringifyJson } from '../../core/input/parse-json.ts';
 import { nextRound } from '../../core/internal-api/keys.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { redacted } from '../../admin/operator/redaction/secrets.ts';
@@ -49,7 +50,7 @@ export const signal: Command = {
         changeOne: (jobs, found, { actor }) => jobs.sendSignal(found, name, { value, actor, ...{ [nextRound]: true } }),
         resultTexts,
         // Only a custom `redact` function reads the job.
-        valueText: job => redacted(JSON.stringify(value), 'secrets', job as JobDetails).text,
+        valueText: job => redacted(stringifyJson(value), 'secrets', job as JobDetails).text,
       },
       () => confirm(invocation, 'one'),
     );
@@ -66,13 +67,14 @@ async function valueOf(invocation: Invocation, json: string | undefined): Promis
   return file === undefined ? valueOfArgument(invocation, json) : valueOfFile(invocation, file);
 }
 
-/**
- * Parses the JSON argument. Lost data, such as a rounded number, causes a warning and not an error, because a script's
- * job may never read that field.
- */
-function valueOfArgument({ terminal, stderr }: Invocation, json = ''): unknown {
+/** Refuses a doubtful value, because a signal can't be taken back. */
+function valueOfArgument({ terminal, stderr }: Invocation, json: string | undefined): unknown {
+  if (json?.trim() === '') {
+    throw usageError('The value is empty, as from an unset shell variable. To send no value, pass `null`.');
+  }
+
   const warn = (text: string) => stderr.line(styled('yellow', '! '), text);
-  const parsed = parseSignalValue(json);
+  const parsed = parseSignalValue(json ?? 'null');
   if (!('value' in parsed)) {
     throw usageError(
       `The value isn't valid JSON. Write it like '{"isApproved":true}' or '"text"'. To read a file, use --file FILE.`,
@@ -80,20 +82,19 @@ function valueOfArgument({ terminal, stderr }: Invocation, json = ''): unknown {
   }
 
   // The pipe isn't read to see if it has data: it may never close, or feed the shell loop that runs this command.
-  if (json.trim() === '' && terminal.input !== null) {
+  if (json === undefined && terminal.input !== null) {
     warn('Piped input is ignored, so the value is null. Add `-` to read standard input, or `null` to send no value.');
   }
-  if (json.includes('\ufffd')) {
+  if (json?.includes('\ufffd')) {
     warn("The value contains U+FFFD, which replaces bytes that aren't UTF-8. Check the encoding of its source.");
   }
   if (parsed.loss !== null) {
-    warn(parsed.loss);
+    throw usageError(`The value was not sent. ${parsed.loss}`);
   }
 
   return parsed.value;
 }
 
-/** Refuses a doubtful value, because a signal can't be taken back. */
 async function valueOfFile({ terminal }: Invocation, file: string): Promise<unknown> {
   const [open, source] =
     file === '-' ? [terminal.input, 'standard input'] : [() => fs.createReadStream(file), `"${file}"`];

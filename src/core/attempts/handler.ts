@@ -96,8 +96,8 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    *   without counting a failure
    * @throws InvalidOptionError, AmbientTransactionError before any SQL: for an invalid key or option, or inside a
    *   transaction
-   * @throws ResultInvalidError if the result isn't JSON-serializable or exceeds 1,000,000 bytes; the job fails
-   *   permanently
+   * @throws ResultInvalidError when you read a part that wasn't stored, such as an entity, a `Set` or a `Response`. Of a
+   *   result with a cycle or over 1,000,000 bytes, nothing is stored. The work isn't repeated
    * @throws the signal's reason if the attempt has lost the job; AttemptSettledError after `transactional`
    */
   once<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>>;

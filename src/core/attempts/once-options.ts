@@ -1,10 +1,7 @@
 import { durationMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
-import { ResultInvalidError } from '../basics/handler-errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
-import { jsonText } from '../job/payload.ts';
 import { isStorable } from '../basics/text.ts';
-import type { FromJson } from '../basics/from-json.ts';
 
 /** The options of `job.once()`. */
 export interface OnceOptions {
@@ -30,8 +27,6 @@ export function waitForKeyMs(attempt: number): number {
   return Math.min(60_000, 1000 * 2 ** attempt);
 }
 
-const maxValueBytes = 1_000_000;
-
 /** Validates the arguments of `job.once()`. @throws InvalidOptionError for an invalid key, option or callback */
 export function resolveOnce(
   key: unknown,
@@ -51,33 +46,6 @@ export function resolveOnce(
   checkKnown(options, ['ttl', 'claimTtl']);
   const { ttl, claimTtl = '1d' } = options;
   return { ttlMs: ttlMs('ttl', ttl), claimTtlMs: ttlMs('claimTtl', claimTtl) };
-}
-
-/** Serializes the result of a `job.once()` callback; null for `undefined`. @throws ResultInvalidError */
-export function valueText(key: string, value: unknown): string | null {
-  if (value === undefined) {
-    return null;
-  }
-
-  let text: string | null;
-  try {
-    text = jsonText(value, maxValueBytes);
-  } catch (cause) {
-    throw new ResultInvalidError(`The result of job.once("${key}") is not JSON-serializable. Return plain data.`, {
-      cause,
-    });
-  }
-  if (text === null) {
-    throw new ResultInvalidError(
-      `The result of job.once("${key}") has more than ${maxValueBytes} bytes as JSON. Store it elsewhere, and return its id.`,
-    );
-  }
-
-  return text;
-}
-
-export function storedValue<T>(text: string | null): FromJson<T> {
-  return (text === null ? undefined : JSON.parse(text)) as FromJson<T>;
 }
 
 function ttlMs(option: string, ttl: Duration): number {

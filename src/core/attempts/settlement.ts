@@ -1,6 +1,6 @@
 import { delayInMs, type Duration } from '../basics/duration.ts';
 import { errorText, withCauses } from '../basics/error-text.ts';
-import { InvalidOptionError, isJobsError } from '../basics/errors.ts';
+import { InvalidOptionError, isJobsError, type InvalidSubmissionError } from '../basics/errors.ts';
 import {
   ResultInvalidError,
   type KeyInProgressError,
@@ -227,6 +227,9 @@ export function classify(error: unknown, now: Micros): ErrorClass {
   return { kind: 'transient' };
 }
 
+/** A retry would repeat the handler's outside calls, and then be refused for the same value. */
+const valueFields = ['payload', 'id', 'key', 'uniqueKey', 'dedupe.key', 'limit.key', 'subject'];
+
 function classOf(error: unknown, now: Micros): ErrorClass | null {
   try {
     if (!isJobsError(error)) {
@@ -238,6 +241,9 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
         return { kind: 'permanent' };
       case 'STEP':
         return isPermanentStepError(error) ? { kind: 'permanent' } : null;
+      case 'INVALID_SUBMISSION':
+      case 'INVALID_MESSAGE':
+        return valueFields.includes((error as InvalidSubmissionError).field) ? { kind: 'permanent' } : null;
       case 'RESULT_INVALID':
         return { kind: 'result_invalid' };
       case 'RETRY_AFTER':

@@ -30,7 +30,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    * unflushed commit with the step.
    *
    * @throws StepFailedError if the step has used its own `maxAttempts`
-   * @throws ResultInvalidError if the value isn't JSON, contains an entity or exceeds 1,000,000 bytes
+   * @throws ResultInvalidError when you read a part that wasn't stored, such as an entity, a `Set` or a `Response`. Of a
+   *   value with a cycle or over 1,000,000 bytes, nothing is stored. The step is done either way
    * @throws AmbientTransactionError inside a transaction; AttemptSettledError after `transactional`
    */
   step<T>(name: StepName<Step>, work: () => T | PromiseLike<T>, options?: StepOptions): Promise<FromJson<T>>;
@@ -38,6 +39,8 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    * Like `step`, but runs `work` in a transaction that also stores the step, so its writes take effect exactly once.
    * The EntityManager shares the entities that the handler loaded outside steps, and is flushed when `work` returns. On
    * SQLite the transaction holds the only connection, so call no other system in it.
+   *
+   * @throws ResultInvalidError with a rollback, if the value has an entity, a cycle or `NaN`, or is too large
    */
   transactionalStep<T>(name: StepName<Step>, work: (em: Em) => Promise<T>, options?: StepOptions): Promise<FromJson<T>>;
   /**

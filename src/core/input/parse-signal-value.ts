@@ -1,6 +1,8 @@
+import { parseJson } from './parse-json.ts';
+
 interface SignalValue {
   readonly value: unknown;
-  /** Says what parsing has lost of the text, such as the last digits of a number. Null if nothing. */
+  /** Says what parsing has lost of the text, such as the last digits of a fraction. Null if nothing. */
   readonly loss: string | null;
 }
 
@@ -11,7 +13,7 @@ export function parseSignalValue(text: string): SignalValue | SyntaxError {
   const json = text.trim() || 'null';
   let value: unknown;
   try {
-    value = JSON.parse(json);
+    value = parseJson(json);
   } catch (error) {
     return error as SyntaxError;
   }
@@ -49,6 +51,8 @@ function* lossesIn(json: string): Generator<string> {
 
 /** Whether the number is stored with the same value, however it is spelt. */
 function isPreserved(typed: string): boolean {
+  if (/^-?\d+$/.test(typed)) return true;
+
   const number = Number(typed);
   // Programs in other languages print a fraction with 17 digits, as in 0.10000000000000001 for 0.1.
   const spellings = Number.isInteger(number) ? [String(number)] : [String(number), number.toPrecision(17)];

@@ -16,15 +16,14 @@ export interface JobDefinition<Input, Output = Input, Name extends string = stri
    * Creates a submission to pass to `stage` or `submit`. The payload is serialized immediately, so later changes to the
    * object have no effect.
    *
-   * A payload can't have `NaN`, `BigInt`, cycles, or any `Map`, `Set`, promise or error without a `toJSON`. Nor can it
-   * have `undefined` or a function in an array or at the top level.
-   * Everything else follows `JSON.stringify`. So a property that is a function is dropped, and a `URLSearchParams`
-   * becomes `{}`, without an error.
+   * A payload can't have an entity, a field that the schema drops, or a value that JSON would change or empty: `NaN`, a
+   * cycle, `undefined` in an array, or a `Map`, `Set`, error or other instance with hidden state and no `toJSON`. A
+   * property that is `undefined` or a function is omitted. Without a schema, a bigint must be too large for a number.
    *
    * @throws InvalidSubmissionError if the payload or an option is invalid, or the payload doesn't match the schema
    */
   create(payload: Input, options?: SubmissionOptions & Identity): Submission<Name>;
-  /** Like `create`, but takes a JSON string and stores it byte for byte, which preserves numbers beyond 2^53. */
+  /** Like `create`, but takes a JSON string and stores it byte for byte, with any field that the schema drops. */
   createFromJson(json: string, options?: SubmissionOptions & Identity): Submission<Name>;
   /**
    * Parses and validates a stored payload, as the handler receives it.

@@ -172,13 +172,15 @@ interface Draft extends Readonly<Parameters<typeof isMergeable>[0]> {
 }
 
 /**
- * Validates a submission's payload and options against its definition, and returns the fields to add.
+ * Validates a submission's options against its definition, and returns the fields to add.
  * @param payload the value before serialization, for error messages
+ * @param prepared the output of the definition's schema, if it has run
  * @throws InvalidSubmissionError
  */
-export type KeysOf = (submission: Draft, payload?: unknown) => LimitKeys | undefined;
+export type KeysOf = (submission: Draft, payload?: unknown, prepared?: Prepared) => LimitKeys | undefined;
 
-type KeyOfJson = (json: string, payload?: unknown) => string;
+type KeyOfJson = (json: string, payload?: unknown, prepared?: Prepared) => string;
+type Prepared = { readonly output?: unknown };
 
 /** Registered symbols, so that the ESM and CommonJS copies of this package share them. */
 const keyField = Symbol.for('mikro-orm-jobs.definition.limitKey');
@@ -197,14 +199,14 @@ interface Options {
  * @throws InvalidOptionError
  */
 export function limitsOf(options: Options, schema: StandardSchema | undefined): { fields: object; keysOf: KeysOf } {
-  const own = options.limit === undefined ? withoutLimit(schema) : withLimit(options, options.limit, schema);
+  const own = options.limit === undefined ? withoutLimit() : withLimit(options, options.limit, schema);
   const failureKeyOf = (options.onFailure as { readonly [keyField]?: KeyOfJson } | null | undefined)?.[keyField];
   if (failureKeyOf === undefined) {
     return own;
   }
 
-  const keysOf: KeysOf = (submission, payload) => ({
-    ...own.keysOf(submission, payload),
+  const keysOf: KeysOf = (submission, payload, prepared) => ({
+    ...own.keysOf(submission, payload, prepared),
     failureLimitKey: asFailureKey(() => failureKeyOf(submission.payload, payload)),
   });
   return { fields: own.fields, keysOf };
@@ -231,8 +233,8 @@ export function orderedKeyOf(submission: LimitKeys): string | undefined {
   return orderedField in submission ? submission.limitKey : undefined;
 }
 
-function withoutLimit(schema: StandardSchema | undefined): ReturnType<typeof limitsOf> {
-  return { fields: {}, keysOf: (submission, payload) => void checkAgainstSchema(submission.payload, schema, payload) };
+function withoutLimit(): ReturnType<typeof limitsOf> {
+  return { fields: {}, keysOf: () => undefined };
 }
 
 function withLimit(
@@ -244,14 +246,14 @@ function withLimit(
   asOption('keep', keep, value => refuseKeepWithRate(limit, value));
   const keyOf = keyFunctionOf(name, options, schema);
 
-  const keysOf: KeysOf = (submission, payload) => {
+  const keysOf: KeysOf = (submission, payload, prepared) => {
     refuseKeepWithRate(limit, submission.keep);
     // A merge gives a job the place of an earlier one, and an awaiting duplicate could block the job that it awaits.
     if (limit.ordered && isMergeable(submission)) {
       throw new InvalidSubmissionError('dedupe', "have neither `replace` nor `while: 'waiting'` with `limit.ordered`");
     }
 
-    const limitKey = keyOf(submission.payload, payload);
+    const limitKey = keyOf(submission.payload, payload, prepared);
     return limit.ordered && isRealKey(limitKey) ? { limitKey, [orderedField]: true } : { limitKey };
   };
   const fields = {
@@ -268,9 +270,9 @@ function withLimit(
 function keyFunctionOf(name: string, { key }: LimitOptions, schema: StandardSchema | undefined): KeyOfJson {
   const own = keyOfName(name);
 
-  return (json, payload) => {
-    const output = checkAgainstSchema(json, schema, payload);
-    return key === undefined ? own : checkedKey(returnedBy(key, schema === undefined ? JSON.parse(json) : output));
+  return (json, payload, prepared) => {
+    const { output } = prepared ?? checkAgainstSchema(json, schema, payload);
+    return key === undefined ? own : checkedKey(returnedBy(key, output));
   };
 }
 

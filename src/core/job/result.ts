@@ -1,9 +1,10 @@
-import { describeKey, InvalidOptionError, InvalidSubmissionError, JobsError } from '../basics/errors.ts';
+import { describeKey, InvalidOptionError, JobsError } from '../basics/errors.ts';
 import { ResultInvalidError } from '../basics/handler-errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
-import { checkAgainstSchema, parsePayload, payloadTextWithoutEntities } from './payload.ts';
+import { parsePayload } from './payload.ts';
 import { isStandardSchema, type StandardSchema } from './standard-schema.ts';
 import type { JobState } from './states.ts';
+import { brokenRule, prepareValue } from './stored-value.ts';
 import { isStorable } from '../basics/text.ts';
 
 const maxLength = 2048;
@@ -55,7 +56,7 @@ interface ResultDefinition {
   readonly result: ResultOption;
 }
 
-/** Serializes and validates a handler's return value by the rules for payloads. @throws ResultInvalidError */
+/** Serializes and validates a handler's return value without the fields that its schema drops. @throws ResultInvalidError */
 export function resultText(value: unknown, option: ResultOption): string {
   if (value === undefined) {
     throw new ResultInvalidError(
@@ -64,18 +65,10 @@ export function resultText(value: unknown, option: ResultOption): string {
   }
 
   try {
-    return validatedText(value, option);
+    return prepareValue(value, 'result', schemaOf(option)).text;
   } catch (error) {
     throw new ResultInvalidError(`Invalid result: ${brokenRule(error, 'result')}.`, { cause: (error as Error).cause });
   }
-}
-
-/** Serializes and validates a result, or the value of a signal. `brokenRule` describes what it throws. */
-export function validatedText(value: unknown, option: ResultOption): string {
-  const text = payloadTextWithoutEntities(value);
-  checkAgainstSchema(text, schemaOf(option), value);
-
-  return text;
 }
 
 /** Returns the result of a job that has succeeded, as the definition's schema outputs it. @throws NoResultError */
@@ -110,17 +103,6 @@ export function isOfDefinition(
   return job.name === definition.name && job.version === definition.version;
 }
 
-function schemaOf(option: ResultOption): StandardSchema | undefined {
+export function schemaOf(option: ResultOption): StandardSchema | undefined {
   return option === true ? undefined : option;
-}
-
-/** Restates a broken rule for payloads as one for results or other values. */
-export function brokenRule(error: unknown, subject: 'result' | 'value'): string {
-  if (!(error instanceof InvalidSubmissionError)) {
-    return 'it could not be validated';
-  }
-
-  return error.field === 'schema'
-    ? 'its schema must be synchronous'
-    : `it must ${error.rule.replace('; the payload is', `; the ${subject} is`)}`;
 }

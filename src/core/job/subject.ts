@@ -1,4 +1,5 @@
 import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
+import { refuseMissingValue } from './missing-id.ts';
 import { checkedName } from './option-checks.ts';
 import { checkAgainstSchema } from './payload.ts';
 import type { StandardSchema } from './standard-schema.ts';
@@ -21,7 +22,7 @@ export function subjectFunctionOf(option: unknown, schema: StandardSchema | unde
   }
 
   return json => {
-    const payload: unknown = schema === undefined ? JSON.parse(json) : checkAgainstSchema(json, schema);
+    const payload = checkAgainstSchema(json, schema).output;
     return computeSubjectOrKey(option as (payload: unknown) => unknown, payload, json, ofSubject);
   };
 }
@@ -45,7 +46,7 @@ export function computeSubjectOrKey(
   wording: Wording,
 ): string | null {
   const subject = checkedSubject(returnedBy(subjectOf, payload, wording), wording.field);
-  refuseMissingValue(subject, json, wording);
+  refuseMissingValue(wording.field, subject, json, wording.advice);
 
   return subject;
 }
@@ -65,19 +66,4 @@ function returnedBy(subjectOf: (payload: unknown) => unknown, payload: unknown, 
 /** @throws InvalidSubmissionError */
 export function checkedSubject(subject: unknown, field = 'subject'): string | null {
   return subject === null ? null : checkedName(field, subject);
-}
-
-/**
- * Refuses subjects such as `order:undefined`, which the jobs of unrelated entities would share. Text that the payload
- * contains is accepted, because a user may be named "undefined".
- */
-function refuseMissingValue(subject: string | null, json: string, { field, advice }: Wording): void {
-  const [text] = subject?.match(/(?<![a-z])undefined(?![a-z])|\[object Object]/) ?? [];
-  if (text !== undefined && !json.toLowerCase().includes(text.toLowerCase())) {
-    throw new InvalidSubmissionError(field, 'be built from strings and numbers of the payload', {
-      message:
-        `Invalid submission: \`${field}\` returned ${JSON.stringify(subject)}, so a payload field is missing or is an object. ` +
-        advice,
-    });
-  }
 }

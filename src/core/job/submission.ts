@@ -452,15 +452,20 @@ export async function oneOrSeveral(
 /**
  * Validates the arguments of `stageAndFlush()` as far as is possible before the flush.
  *
+ * @param check gets the submissions that were created before the flush
  * @returns a function that gives the argument for `stage()`
  * @throws InvalidSubmissionError
  */
-export function deferredSubmissions([given, ...others]: readonly unknown[]): () => unknown {
+export function deferredSubmissions(
+  [given, ...others]: readonly unknown[],
+  check?: (submissions: readonly Submission[]) => void,
+): () => unknown {
   refuseOthers(others);
   if (typeof given !== 'function') {
     const checked = Array.isArray(given)
       ? Array.from(given, each => checkedSubmission(each))
       : checkedSubmission(given);
+    check?.([checked].flat());
     return () => checked;
   }
 

@@ -6,13 +6,8 @@ import { KeyInProgressError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { FromJson } from '../../core/basics/from-json.ts';
-import {
-  resolveOnce,
-  storedValue,
-  valueText,
-  waitForKeyMs,
-  type OnceOptions,
-} from '../../core/attempts/once-options.ts';
+import { resolveOnce, waitForKeyMs, type OnceOptions } from '../../core/attempts/once-options.ts';
+import { prepareValue, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
@@ -58,7 +53,7 @@ export class Once<Em> {
 
     this.#runningKeys.add(key);
     try {
-      return storedValue<T>(await this.#valueOf(key, limits, work));
+      return storedValue<T>(await this.#valueOf(key, limits, work), key);
     } finally {
       this.#runningKeys.delete(key);
     }
@@ -110,7 +105,8 @@ export class Once<Em> {
 
   async #work(key: string, work: () => unknown): Promise<{ readonly value: string | null }> {
     try {
-      const value = valueText(key, await work());
+      const returned = await work();
+      const value = returned === undefined ? null : prepareValue(returned, 'effect').text;
       this.#warnIfCutShort(key);
       return { value };
     } catch (error) {

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { isDeepStrictEqual } from 'node:util';
+import { parseJson } from '../../../src/core/input/parse-json.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
 import { InvalidSubmissionError } from '../../../src/core/basics/errors.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
@@ -69,7 +70,7 @@ forEachStore(kind => {
     expect(jsonTexts.map((_, index) => given.get(`text-${index}`)?.payloadText)).toEqual(jsonTexts);
     const misread = jsonTexts.filter((text, index) => {
       // Comparison is recursive, and the deepest values would overflow the stack.
-      return text.length < 10_000 && !isDeepStrictEqual(given.get(`text-${index}`)?.payload, JSON.parse(text));
+      return text.length < 10_000 && !isDeepStrictEqual(given.get(`text-${index}`)?.payload, parseJson(text));
     });
     expect(misread).toEqual([]);
   });
@@ -92,17 +93,15 @@ forEachStore(kind => {
     }
   });
 
-  test('job.once() returns the JSON round trip of its result, first and later; a non-JSON result fails the job', async () => {
+  test('job.once() returns the JSON round trip of its result, first and later; any other result counts as done', async () => {
     const done = new Map<number, unknown>();
-    const lost = lostValues.map(([title, value]) => [title, value, JSON.stringify(value)] as const);
-    const small = [...written, ...lost].filter(([, , json]) => json.length < 10_000);
-    const losing = refusedValues.filter(([, value]) => value !== undefined);
+    const small = written.filter(([, , json]) => json.length < 10_000);
+    const losing = [...refusedValues, ...lostValues];
     const results = [...small.map(([, value]) => value), ...losing.map(([, value]) => value)];
     const handler = host.jobs.handler(doing, async job => {
       const result = results[job.payload];
-      const isSmall = job.payload < small.length;
       // Wrapped in an array, since a returned promise or thenable would be awaited.
-      const first = await job.once('work', { ttl: '1h' }, async () => (isSmall ? [result] : result));
+      const first = await job.once('work', { ttl: '1h' }, async () => [result]);
       const second = await job.once('work', { ttl: '1h' }, () => Promise.reject(new Error('worked twice')));
       done.set(job.payload, [first, second]);
     });
@@ -120,16 +119,10 @@ forEachStore(kind => {
     expect(changed.map(([title]) => title)).toEqual([]);
     for (const [index, [title]] of losing.entries()) {
       const job = await host.jobs.scope(`once ${small.length + index}`).get(`once-${small.length + index}`);
-      expect([title, job?.state]).toEqual([title, 'failed']);
-      if (!isRejection(title)) expect([title, job?.failureReason]).toEqual([title, 'result_invalid']);
+      expect([title, job?.state]).toEqual([title, 'succeeded']);
     }
   });
 });
-
-/** An async function can't return these: the language turns them into a rejection. */
-function isRejection(title: string): boolean {
-  return title === 'a revoked proxy' || title === 'a proxy whose traps throw';
-}
 
 async function submitAll({ jobs }: Host, submissions: readonly Submission[]) {
   return jobs.submit(submissions);

@@ -20,7 +20,6 @@ const forbiddenEvents = [
   'jobs_set_aside',
   'clock_contradicted',
   'dead_letter_not_kept',
-  'message_not_utf8',
   'message_stopped',
   'message_rejected',
   'on_cancel_unreadable',

@@ -46,7 +46,7 @@ forEachShop(world => {
     );
 
     expect(result).toMatchObject({ state: 'failed', written: [] });
-    expect(result.errors[0]!.message).toContain('The value of the step "a" must not be or contain an EntityManager.');
+    expect(result.errors[0]!.message).toContain('it is an EntityManager. `em.persist()`');
   });
 
   test.each([1, 2])(

@@ -129,7 +129,7 @@ forEachStore(kind => {
       ['an invalid suffix', [review, 'a', 'poked:\0'], 'name', 'without NUL'],
       ['an unfit value', [review, 'a', 'approved:1', { by: 5 }], 'value', "'approved:1': it must match the schema"],
       ['a missing value', [review, 'a', 'approved'], 'value', 'it must match the schema'],
-      ['a value without JSON', [review, 'a', 'poked', new Map()], 'value', 'the value is [object Map]'],
+      ['a value without JSON', [review, 'a', 'poked', new Map()], 'value', 'the value is an instance of Map'],
       ['a value over 1 MB', [review, 'a', 'poked', 'x'.repeat(1_000_000)], 'value', 'at most 1,000,000 bytes'],
     ])('refuses %s before any SQL', async (_, given, option, message) => {
       const statements = host.statements.length;

@@ -343,7 +343,6 @@ forEachStore(world => {
   });
 
   test.each<[string, string[], (job: Flow) => Promise<unknown>]>([
-    ['a value that JSON loses', ['step_value_lost'], job => job.step('a', () => ({ prices: new Map([[1, 2]]) }))],
     [
       'a wait for an empty batch',
       [],

@@ -51,9 +51,10 @@ const retried: Case[] = [
 
 // prettier-ignore
 const invalidValues: Array<[what: string, handler: (job: Flow) => Promise<unknown>, message: string]> = [
-  ['a BigInt', job => job.step('a', () => 1n), 'no BigInt'],
-  ['a function', job => job.transactionalStep('a', async () => ignore), 'JSON-serializable'],
-  ['over 1,000,000 bytes', job => job.step('a', () => 'x'.repeat(1_000_000)), '1,000,000 bytes'],
+  ['a BigInt', job => job.transactionalStep('a', async () => 1n), 'it is a bigint'],
+  ['a function', job => job.transactionalStep('a', async () => ignore), 'it is a function'],
+  ['over 1,000,000 bytes', job => job.transactionalStep('a', async () => 'x'.repeat(1_000_000)), '1,000,000 bytes'],
+  ['a Set in a cursor', job => job.iterate<unknown>('pages', 0, async () => ({ seen: new Set() })), '`seen` is an instance of Set'],
   ['a Date as the first cursor', job => job.iterate('pages', new Date(), page), 'microseconds'],
   ['a Date in a cursor', job => job.iterate<unknown>('pages', 0, async () => ({ at: new Date() })), 'microseconds'],
 ];

@@ -36,7 +36,7 @@ export const layers: readonly Layer[] = [
   folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
   folder('core/loops', ['core/input', 'core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
   folder('core/job', ['core/input', 'core/internal-api', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
-  folder('core/messages', ['core/basics', 'core/job'], ['uuid']),
+  folder('core/messages', ['core/input', 'core/basics', 'core/job'], ['uuid']),
   folder('core/contracts', ['core/internal-api', 'core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `admin`.
   folder('core/rules', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
@@ -180,8 +180,15 @@ export const layers: readonly Layer[] = [
   ),
   file(
     'transports/consumer.ts',
-    ['core', 'unit-of-work', 'transports/message-handler.ts', 'transports/source.ts', 'transports/held'],
-    ['type @mikro-orm/core', 'node:buffer', 'node:events', 'node:util', 'node:util/types'],
+    [
+      'core',
+      'unit-of-work',
+      'transports/message-handler.ts',
+      'transports/read-document.ts',
+      'transports/source.ts',
+      'transports/held',
+    ],
+    ['type @mikro-orm/core', 'node:events', 'node:util', 'node:util/types'],
   ),
   file(
     'transports/broker.ts',
@@ -224,7 +231,11 @@ export const layers: readonly Layer[] = [
 
   // The composition root and the public API.
   file('jobs-options.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
-  file('jobs-outbox.ts', ['core', 'admin', 'adapter/mikro-orm-adapter.ts'], ['type @mikro-orm/core']),
+  file(
+    'jobs-outbox.ts',
+    ['core', 'admin', 'adapter/transactions/state', 'adapter/mikro-orm-adapter.ts'],
+    ['type @mikro-orm/core'],
+  ),
   file(
     'jobs.ts',
     [

@@ -1,0 +1,40 @@
+/** An integer beyond 2^53 has at least 16 digits. Other texts are parsed without a reviver, which is much faster. */
+const longDigits = /(?<![\d."])\d{16}/;
+const integer = /^-?\d+$/;
+
+/**
+ * Like `JSON.parse`, but an integer whose digits a number would change is a bigint. Whatever `JSON.stringify` has written
+ * for a number is still a number.
+ *
+ * @param isExact every integer beyond 2^53 is a bigint
+ */
+export function parseJson(text: string, isExact = false): unknown {
+  if (!longDigits.test(text)) return JSON.parse(text);
+
+  return JSON.parse(text, (_, value: unknown, { source = '' }: { source?: string } = {}) => {
+    const isUnsafe = typeof value === 'number' && !Number.isSafeInteger(value) && integer.test(source);
+    return isUnsafe && (isExact || !fitsNumber(source)) ? BigInt(source) : value;
+  });
+}
+
+/** Whether the number that these digits are read as is written with the same digits. */
+export function fitsNumber(digits: string): boolean {
+  return String(Number(digits)) === digits;
+}
+
+/** Whether the text may have an integer beyond 2^53 that `parseJson` reads as a number. */
+export function hasUnsafeNumber(text: string): boolean {
+  if (!longDigits.test(text)) return false;
+
+  const candidates = text.match(/(?<![\d."])\d{16,}/g)!;
+  return candidates.some(digits => fitsNumber(digits) && !Number.isSafeInteger(Number(digits)));
+}
+
+/** The reverse of `parseJson`, for values that need no checks. */
+export function stringifyJson(value: unknown): string {
+  return JSON.stringify(value, (_, member: unknown) => (typeof member === 'bigint' ? rawInteger(member) : member));
+}
+
+export function rawInteger(value: bigint): object {
+  return (JSON as unknown as { rawJSON(text: string): object }).rawJSON(String(value));
+}

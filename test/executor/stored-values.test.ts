@@ -1,0 +1,172 @@
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { defineEntity, p, RequestContext } from '@mikro-orm/core';
+import type { EntityManager } from '@mikro-orm/postgresql';
+import { z } from 'zod';
+import type { WorkflowMethods } from '../../src/core/attempts/step-methods.ts';
+import { defineJob, defineMessage, defineWorkflow, jobEntities, Jobs, type RunningJob } from '../../src/index.ts';
+import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { forEachStore } from './support/each-store.ts';
+import { Log } from './support/log.ts';
+
+type Job = RunningJob<unknown, EntityManager> & WorkflowMethods<EntityManager>;
+// oxlint-disable-next-line typescript/no-explicit-any -- the handlers read what the types forbid
+type Call = (job: Job, work: () => unknown) => Promise<any>;
+
+const flow = defineWorkflow()({ name: 'flow', steps: ['s'] });
+const once: Call = (job, work) => job.once('s', { ttl: '1d' }, async () => work());
+const step: Call = (job, work) => job.step('s', work);
+const transactionalStep: Call = (job, work) => job.transactionalStep('s', async () => work());
+
+forEachStore(app => {
+  /** Runs the job, and once more after a failure. */
+  async function run(call: Call, value: unknown, use: (value: Awaited<ReturnType<Call>>) => unknown) {
+    let calls = 0;
+    const handler = app.jobs.handler(flow, async job => use(await call(job as never, () => (calls++, value))) as never);
+    const executor = app.executor([handler]);
+    await app.jobs.submit(flow.create({}, { id: 'a' }));
+    await executor.runUntilIdle();
+    await app.jobs.resurrect('a');
+    await executor.runUntilIdle();
+    const { state, failureReason, lastError } = (await app.jobs.get('a'))!;
+
+    return { state, failureReason, lastError, calls };
+  }
+
+  const refused = (message: string) => {
+    return { state: 'failed', failureReason: 'result_invalid', lastError: expect.stringContaining(message), calls: 1 };
+  };
+
+  describe.each([
+    ['job.once()', once],
+    ['job.step()', step],
+    ['job.transactionalStep()', transactionalStep],
+  ])('%s', (_, call) => {
+    test('is done with a Set, and reading that fails the job, also in a replay', async () => {
+      expect(await run(call, { hits: new Set([1]) }, ({ hits }) => hits.size)).toEqual(
+        refused('`hits` in the value of "s" can\'t be read: it was an instance of Set'),
+      );
+    });
+
+    test('may return a Response that is only passed on', async () => {
+      expect(await run(call, new Response('ok'), value => value)).toMatchObject({ state: 'succeeded', calls: 1 });
+    });
+  });
+
+  test.each([once, step])('work that returns a cycle is done, and nothing of it is stored (%#)', async call => {
+    const response: Record<string, unknown> = { status: 200 };
+    response.request = { response };
+
+    expect(await run(call, response, ({ status }) => status)).toEqual(refused('no cycle'));
+  });
+
+  test('what JSON keeps beside a lost part can be read', async () => {
+    const reason = Object.assign(new Error('no'), { code: 'DECLINED' });
+    let seen: unknown;
+
+    await run(step, [undefined, { reason, rate: NaN, id: 2n ** 64n + 1n }], ([none, { reason, id }]) => {
+      seen = [none, reason.code, id];
+    });
+
+    expect(seen).toEqual([null, 'DECLINED', 2n ** 64n + 1n]);
+  });
+
+  test("a step's error isn't mistaken for a success", async () => {
+    expect(await run(step, new TypeError('no'), value => value instanceof Error)).toEqual(refused('TypeError'));
+  });
+
+  test('a result is stored without the fields that its schema drops', async () => {
+    const result = z.array(z.object({ id: z.coerce.bigint() }));
+    const list = defineJob()({ name: 'list', result });
+    const users = [{ id: 1 }, { id: 9007199254740993n, hash: 'secret' }];
+    await app.jobs.submit(list.create({}, { id: 'a' }));
+
+    await app.executor([app.jobs.handler(list, () => users)]).runUntilIdle();
+
+    const everything = defineJob()({ name: 'list', result: true });
+    expect((await app.jobs.get(everything, 'a'))!.result).toEqual([{ id: 1 }, { id: 9007199254740993n }]);
+  });
+
+  test("a payload that a handler's create() refuses fails its job without a retry", async () => {
+    await app.jobs.submit(flow.create({}, { id: 'a' }));
+
+    await app.executor([app.jobs.handler(flow, () => void flow.create(new Set()))]).runUntilIdle();
+
+    expect(await app.jobs.get('a')).toMatchObject({ state: 'failed', failureReason: 'permanent_error' });
+  });
+});
+
+const Ticket = defineEntity({ name: 'Ticket', properties: { id: p.integer().primary(), title: p.string() } });
+const assign = defineJob()({ name: 'assign' });
+const opened = defineMessage()({ name: 'opened', key: null });
+
+forEachDriver(driver => {
+  let orm: TestOrm;
+  let jobs: Jobs;
+  beforeAll(async () => {
+    orm = await createOrm(driver, [...jobEntities, Ticket]);
+    jobs = new Jobs({ orm, logger: new Log() });
+  });
+  afterAll(() => dropOrm(orm));
+
+  /** Each way to store a payload. `prepare` gets the EntityManager first. */
+  const ways: Array<[string, (prepare: (em: EntityManager) => object) => Promise<unknown>]> = [
+    ['stage()', prepare => orm.em.fork().transactional(em => jobs.stage(em, assign.create(prepare(em))))],
+    ['stageAndFlush()', prepare => inRequest(em => jobs.stageAndFlush(em, assign.create(prepare(em))))],
+    ['submit()', prepare => inRequest(em => jobs.submit(assign.create(prepare(em))))],
+    ['outbox.add()', prepare => orm.em.fork().transactional(em => jobs.outbox.add(em, opened.create(prepare(em))))],
+    ['outbox.addAndFlush()', prepare => inRequest(em => jobs.outbox.addAndFlush(em, opened.create(prepare(em))))],
+    [
+      'unit.outbox.add()',
+      prepare =>
+        jobs.unitOfWork.execute(async unit => void unit.outbox.add(opened.create(prepare(unit.em as EntityManager)))),
+    ],
+    [
+      'recurring.upsert()',
+      prepare =>
+        orm.em
+          .fork()
+          .transactional(em =>
+            jobs.in(em).recurring.upsert('r', { cron: '0 0 * * *', job: assign.create(prepare(em)) }),
+          ),
+    ],
+  ];
+  const inRequest = (work: (em: EntityManager) => Promise<unknown>) =>
+    RequestContext.create(orm.em, async () => work(orm.em));
+  const newTicket = (em: EntityManager, title = 'refused') => em.create(Ticket, { title });
+
+  test.each(ways)("%s refuses an entity, and an id that isn't generated yet", async (_, store) => {
+    await expect(store(em => ({ ticket: newTicket(em) }))).rejects.toThrow('`ticket` is an entity');
+    await expect(store(em => ({ ticketId: newTicket(em).id }))).rejects.toThrow(
+      '`ticketId` is undefined while a new Ticket',
+    );
+    await expect(store(em => [{ id: newTicket(em).id, at: new URL('a:b') }])).rejects.toThrow('`id` is undefined');
+
+    expect(await orm.em.fork().count(Ticket, { title: 'refused' })).toBe(0);
+  });
+
+  test.each(ways)('%s accepts an optional field that is undefined', async (_, store) => {
+    await store(() => ({ couponId: undefined }));
+    await store(em => ({ title: newTicket(em, 'kept').title, note: undefined, couponId: null }));
+  });
+
+  test('a function passed to stageAndFlush() has the id, and may have an optional one', async () => {
+    const em = orm.em.fork();
+    const ticket = newTicket(em, 'kept');
+
+    const { job } = await jobs.stageAndFlush(em, () => assign.create({ ticketId: ticket.id, couponId: undefined }));
+
+    expect((await jobs.get(assign, job.id))!.payload).toEqual({ ticketId: ticket.id });
+  });
+
+  test('an entity from job.once() is not stored', async () => {
+    const { id } = (await jobs.submit(flow.create({}))).job;
+    const load = (job: Job) => once(job, () => job.em.findOneOrFail(Ticket, { title: 'kept' }));
+    await orm.em.fork().insert(Ticket, { title: 'kept' });
+
+    await jobs
+      .executor({ handlers: [jobs.handler(flow, async job => (await load(job as never)).title)] })
+      .runUntilIdle();
+
+    expect(await jobs.get(id)).toMatchObject({ state: 'failed', lastError: expect.stringContaining('was an entity') });
+  });
+});
