@@ -69,7 +69,7 @@ export const pipelineCells = {
   wrapper: {
     title: 'Existing handlers in a batch',
     description:
-      "From NATS to the effect. The single handlers of messages and jobs run unchanged in the [manual's wrapper](../docs/reference/batch-processing.md#existing-handlers), which flushes and clears after each member. A turn has 250 single messages, or 500 in batches of 20. No two messages share a row.",
+      'From NATS to the effect. The single handlers of messages and jobs run unchanged in [a loop](../docs/reference/batch-processing.md#existing-handlers) that flushes and clears after each member. A turn has 250 single messages, or 500 in batches of 20. No two messages share a row.',
     ...paired,
     shape: { ...shape, needsNats: true },
     variants: [

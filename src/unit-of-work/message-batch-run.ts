@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Receipt } from '../adapter/sql/inbox.ts';
 import { dateOf } from '../core/basics/clock.ts';
 import { loggableError } from '../core/basics/error-text.ts';
+import { runShared } from '../core/contracts/batch-transaction.ts';
 import type { BatchSizes } from '../core/job/batch-sizes.ts';
 import { resolveBatching } from '../core/job/batching.ts';
 import { withLinkedSignal } from '../core/loops/linked-signal.ts';
@@ -150,7 +151,7 @@ export class MessageBatchRun<Em extends EntityManager> {
         broker,
         controller,
         timeLimit: { ms: batching!.splitAfterMs, controller },
-        work: unit => batching!.run(unit, leased.messages, leased.narrow),
+        work: unit => runShared(unit.em, () => batching!.run(unit, leased.messages, leased.narrow)),
       };
 
       return this.#single.withPermit(call, async () => {

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { LockMode } from '@mikro-orm/core';
 import {
@@ -319,10 +320,11 @@ forEachDriver(driver => {
   });
 
   test.each([true, false])('a batch with one lost lease does not commit (outbox messages: %s)', async hasMessages => {
+    const elsewhere = AsyncLocalStorage.snapshot();
     const results = await world.unitOfWork.consumeBatch(messagesOf('abc'), 'billing', async (unit, messages) => {
       unit.em.persist(messages.map(({ id }) => new Payment(id)));
       if (hasMessages) messages.forEach(each => unit.outbox.add(each));
-      await em().nativeUpdate(InboxMessage, { messageId: 'b' }, { token: 'another' });
+      await elsewhere(() => em().nativeUpdate(InboxMessage, { messageId: 'b' }, { token: 'another' }));
     });
 
     expect(outcomesOf(results)).toBe('processed busy processed');

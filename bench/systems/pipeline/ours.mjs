@@ -1,6 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { isDeepStrictEqual } from 'node:util';
-import { Collection } from '@mikro-orm/core';
 // Named imports would fail with the build of a commit that has no batches.
 import * as library from '../../dist/index.mjs';
 import { inParallel } from '../../host/in-parallel.mjs';
@@ -80,28 +78,13 @@ function singleHandlers(onEffects) {
   };
 }
 
-/** The work of the single handlers, in the wrapper of docs/reference/batch-processing.md. */
+/** The work of the single handlers, in a loop. */
 function wrappedHandlers(size) {
   const forEach = async (em, batch, handleOne) => {
-    if (batch.length === 1) return void (await handleOne(batch[0]));
-
-    const error = 'An entity is kept between members.';
-    const managed = () => em.getUnitOfWork().getIdentityMap().values();
-    const stateOf = entity => [
-      em.getComparator().prepareEntity(entity),
-      Object.values(entity).some(value => value instanceof Collection && value.isDirty()),
-    ];
-    const detached = new Map();
-    if (managed().length > 0) throw new Error(error);
-
     for (const member of batch) {
       await handleOne(member);
       await em.flush();
-      for (const entity of managed()) detached.set(entity, stateOf(entity));
       em.clear();
-    }
-    for (const [entity, state] of detached) {
-      if (!isDeepStrictEqual(stateOf(entity), state)) throw new Error(error);
     }
   };
 

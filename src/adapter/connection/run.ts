@@ -2,6 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import { ConnectionTimeoutError, SchemaMissingError } from '../../core/basics/errors.ts';
 import { setNodeTimer } from '../../core/loops/waiting.ts';
 import type { Kysely } from '../drivers/kysely.ts';
+import { unobserved } from '../patches/observe-callback.ts';
 import { knexClientOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { isSchemaMissing, withCitusAdvice, withoutData } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SqlDialect } from '../sql/dialect.ts';
@@ -130,7 +131,7 @@ function execute(
   return withErrorMapping(
     em,
     () => statement,
-    isCounted ? count : () => driver.execute(sql, params, 'all', transaction, log),
+    () => unobserved(isCounted ? count : () => driver.execute(sql, params, 'all', transaction, log)),
   );
 }
 

@@ -5,7 +5,7 @@ import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connec
 import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
 import { assertNoSavepointConflict, joinEarly, recordFinalWrites, recordOutcome } from './state/pending-calls.ts';
 import { recordOf, type DriverTransaction } from './state/transaction-record.ts';
-import { enforceOptimisticLocksInBatch } from '../handlers/optimistic-locks.ts';
+import { acceptBatchCallbacks } from '../handlers/batch-callbacks.ts';
 
 /** What all transactions of jobs, or all units of work, have in common. */
 export interface TransactionKind {
@@ -68,7 +68,7 @@ export function guardedTransaction<Em extends EntityManager, T>(
       joinEarly(guard.transaction);
       await given.begin(em, guard);
       warnOfNewContext(em, logger);
-      enforceOptimisticLocksInBatch(em);
+      acceptBatchCallbacks(em);
       // Hooks can block too, but those after the commit or rollback no longer hold the connection.
       if (blocksOtherQueries(em)) {
         void warnIfBlocking(logger, given.operation, given.logFields ?? {}, () =>

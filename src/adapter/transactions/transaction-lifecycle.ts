@@ -71,9 +71,6 @@ export function subscribe(em: EntityManager): void {
  * and rollback wait for pending calls (`watchSavepoint`), and the checks are left to the outermost commit.
  */
 class TransactionSubscriber implements EventSubscriber {
-  /** The manual's `oneByOne()` reads this, to tell the library's subscribers on the ORM from the application's. */
-  readonly library = 'mikro-orm-jobs';
-
   beforeTransactionStart(event: TransactionEventArgs): void {
     return event.transaction ? beforeSavepoint(event.em, recordIn(event)) : beforeBegin(event.em);
   }

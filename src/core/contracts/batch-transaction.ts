@@ -8,3 +8,14 @@ export const beforeBatchCallback = Symbol.for('mikro-orm-jobs.beforeBatchCallbac
 export function prepareForBatch(em: unknown): void {
   (em as { readonly [beforeBatchCallback]?: () => void } | undefined)?.[beforeBatchCallback]?.();
 }
+
+/** Like `beforeBatchCallback`, for a transaction that several members share. */
+export const aroundSharedCallback = Symbol.for('mikro-orm-jobs.aroundSharedCallback');
+
+/** Runs the callback of several members. The transaction fails if one of them may get another result than it would alone. */
+export function runShared<T>(em: unknown, callback: () => T): T {
+  type Around = (em: unknown, callback: () => T) => T;
+  const around = (em as { readonly [aroundSharedCallback]?: Around } | undefined)?.[aroundSharedCallback];
+
+  return around === undefined ? callback() : around(em, callback);
+}

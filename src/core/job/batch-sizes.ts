@@ -8,6 +8,11 @@ export interface Split {
   readonly hasTimedOut: boolean;
 }
 
+/** Fails a shared transaction in which a member may get another result than it would alone. No member is blamed. */
+export class MemberConflictError extends Error {
+  override readonly name = 'MemberConflictError';
+}
+
 interface LastSplit extends Pick<Split, 'members' | 'hasTimedOut'> {
   readonly at: Micros;
 }
@@ -30,9 +35,9 @@ const periodFactor = 10;
 const deadlockCost = microsOfMs(1000);
 
 /**
- * Reduces the size of a handler's batches while they deadlock or time out repeatedly, and lets it grow back. Other
+ * Reduces the size of a handler's batches while they conflict or time out repeatedly, and lets it grow back. Other
  * errors say nothing about the size, and the first quick commit after a stalled database undoes the reduction.
- * Deadlocks reduce it down to 1, and it then doubles at least every 10 s. Timeouts reduce it down to 2, and it then
+ * Conflicts reduce it down to 1, and it then doubles at least every 10 s. Timeouts reduce it down to 2, and it then
  * doubles in ten times the time limit.
  */
 export class BatchSizes {
@@ -77,7 +82,7 @@ export class BatchSizes {
     const isAboutSize = members <= size && members > size / divisor;
     // Overlapping timeouts may have one cause.
     const isNewTimeout = hasTimedOut && isAboutSize && (last === undefined || startedAt >= last.at);
-    if (!isNewTimeout && !isDeadlock(error)) return;
+    if (!isNewTimeout && !isConflict(error)) return;
 
     const at = this.#clock.now();
     const period = periodFactor * Math.min(at - startedAt, hasTimedOut ? Infinity : deadlockCost);
@@ -98,8 +103,10 @@ function grownSize({ size, at, doublesEvery }: Reduction, now: Micros): number {
   return size * 2 ** (Math.max(now - at, 0) / doublesEvery);
 }
 
-/** Looks for MikroORM's exception, which the application or the library may have wrapped. */
-function isDeadlock(error: unknown, depth = 0): boolean {
+/** Looks for a deadlock or a conflict between members, which the application or the library may have wrapped. */
+function isConflict(error: unknown, depth = 0): boolean {
   const { name, cause } = (error ?? {}) as Partial<Error>;
-  return name === 'DeadlockException' || (cause !== undefined && depth < 5 && isDeadlock(cause, depth + 1));
+  if (name === 'DeadlockException' || name === 'MemberConflictError') return true;
+
+  return cause !== undefined && depth < 5 && isConflict(cause, depth + 1);
 }

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { awaitWork } from '../../../core/attempts/await-work.ts';
+import { runShared } from '../../../core/contracts/batch-transaction.ts';
 import type { CompleteEnvironment, Tenant } from '../../../core/contracts/executor-contract.ts';
 import type { LazyEm } from '../../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
@@ -109,7 +110,7 @@ export class SharedTransaction<Em> {
     // No member counts as the caller of `cancelBySubject()`. If that reaches one, the batch is split.
     const work = () =>
       callingAttempt.run(undefined, () => awaitWork(batching.work(em, Object.freeze(jobs)), this.#aborted));
-    return resultsOf(await completingJobs.run(attempts, work), jobs.length, definition);
+    return resultsOf(await completingJobs.run(attempts, () => runShared(em, work)), jobs.length, definition);
   }
 
   /** A refusal isn't applied to its member, because its cause may be a write of this transaction. */

@@ -13,8 +13,6 @@ import {
   type RegisteredHandler,
   type TraceContext,
   type Transport,
-  type TypedMessage,
-  type Unit,
 } from '../../../../src/index.ts';
 import type { JobsModuleOptions } from '../../../../src/nestjs/index.ts';
 import { createTables, type TestOrm } from '../../../support/orm.ts';
@@ -110,10 +108,6 @@ export declare const registry: {
 export declare const kafkaBroker: Required<Transport>;
 export declare const natsBroker: Required<Transport>;
 export declare const book: (content: string) => Promise<void>;
-export declare const handleSale: (
-  unit: Unit<CoreEntityManager>,
-  message: TypedMessage<{ orderId: string }>,
-) => Promise<void>;
 export declare const writeBooking: (em: EntityManager, sale: { orderId: string }) => Promise<void>;
 export declare const warehouse: { reserve(orderId: string): Promise<void>; release(orderId: string): Promise<void> };
 export declare const hotel: {
