@@ -66,16 +66,13 @@ const onlyOn = {
 };
 
 /** What runs on MikroORM at all. */
-const ofMikroOrm = without(
-  filesAt(
-    '(adapter|admin|entities|executor|features|migrations|opentelemetry|relay|testing|unit-of-work)/',
-    'faults/(hostile|outages|processes)/',
-    'brokers/(dead-letters|replays)',
-    'cli/(configuration|doctor|read-commands)',
-    'conformance/mikro-orm',
-    'project/examples/domain-events',
-  ),
-  filesAt('faults/outages/lost-cancel'), // it tests a cancel connection that only MikroORM 7 opens
+const ofMikroOrm = filesAt(
+  '(adapter|admin|entities|executor|features|migrations|opentelemetry|relay|testing|unit-of-work)/',
+  'faults/(hostile|outages|processes)/',
+  'brokers/(dead-letters|replays)',
+  'cli/(configuration|doctor|read-commands)',
+  'conformance/mikro-orm',
+  'project/examples/domain-events',
 );
 
 /** Where the majors differ: connections, transactions, the binding of values, entities and migrations. */
@@ -143,6 +140,7 @@ const onMysql = {
         'dashboard/message-search',
         'project/examples/domain-events',
         'features/limits/(ordered|turns)',
+        'faults/outages/cancelled-statements',
         'faults/outages/(given-up-handlers|pool-backlog|rotated-password|server-sessions|silent-connections|tcp-keepalive)',
         'faults/processes/closing',
         'features/recurring/edits',
@@ -166,7 +164,7 @@ const onMysql = {
       'adapter/(comments|driver-scenario|optimistic-locks|transaction-patterns)',
       'conformance/mikro-orm',
       'entities/values',
-      'faults/outages/(given-up-handlers|rotated-password|silent-connections|tcp-keepalive)',
+      'faults/outages/(cancelled-statements|given-up-handlers|rotated-password|silent-connections|tcp-keepalive)',
       'brokers/replay-locks',
       'unit-of-work/services',
     ),

@@ -234,7 +234,7 @@ forEachDriver(driver => {
     },
   );
 
-  if (driver === 'postgresql' && mikroOrmMajor === 7) {
+  if (driver !== 'sqlite' && mikroOrmMajor === 7) {
     test('a timeout cancels the statement that transactional() waits for, and affects nothing else', async () => {
       const { jobs, kit } = shop;
 
@@ -243,7 +243,7 @@ forEachDriver(driver => {
         const handler = jobs.handler(step, job =>
           job.transactional(async inner => {
             await inner.insert(Entry, { id: 'slow', text: '' });
-            await (inner as PgEntityManager).execute('select pg_sleep(3600)');
+            await (inner as PgEntityManager).execute(`select ${driver === 'postgresql' ? 'pg_sleep' : 'sleep'}(3600)`);
           }),
         );
 

@@ -20,13 +20,11 @@ export interface KnexClient<Client = object> {
   readonly config: { readonly connection: DriverSettings | (() => Promise<DriverSettings>) };
   acquireConnection(): Promise<Client>;
   releaseConnection(client: Client): Promise<void>;
-  /** Opens a connection outside the pool. */
-  acquireRawConnection(): Promise<Client>;
-  cancelQuery(client: Client): Promise<unknown>;
 }
 
 interface DriverSettings {
   readonly password?: unknown;
+  readonly stream?: unknown;
 }
 
 /** A transaction or savepoint. */

@@ -4,6 +4,7 @@ import type { Logger } from '../../core/basics/logger.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
 import type { KnexClient } from '../drivers/knex.ts';
 import { driverOptionsOf, ormConnectionOf } from '../drivers/mikro-orm.ts';
+import { baseClassOf, type ThreadClient, type ThreadPool } from '../drivers/mysql2.ts';
 
 /**
  * The `password` option, if it is a function. MikroORM 7's MySQL driver (seen up to 7.2.16) calls it only for the pool,
@@ -29,6 +30,24 @@ export async function withCurrentPassword<Client>(client: KnexClient<Client>): P
   return Object.assign(Object.create(client) as KnexClient<Client>, { connectionSettings });
 }
 
+/** Resolves with a function that begins a login to MySQL or MariaDB outside the pool. The caller limits its time. */
+export async function mysql2LoginOf(
+  pool: ThreadPool,
+  password: (() => Promise<unknown>) | undefined,
+): Promise<() => ThreadClient> {
+  const Client = baseClassOf(pool._allConnections.toArray()[0]!);
+  const current = await password?.();
+  const own = { connectTimeout: 0, ...(current !== undefined && { password: current }) };
+
+  return () => new Client({ config: Object.assign(Object.create(pool.config.connectionConfig) as object, own) });
+}
+
+/** Like `mysql2LoginOf`. Doesn't use `acquireRawConnection()`, whose login can't be cancelled. */
+export async function knexLoginOf(knex: KnexClient): Promise<() => ThreadClient> {
+  const settings = (await withCurrentPassword(knex)).connectionSettings;
+  return () => knex.driver!.createConnection!({ ...settings, password: settings.password, connectTimeout: 0 });
+}
+
 /**
  * Returns undefined if the token service fails or hangs, because the pool's password may still be valid. The timeout is
  * below the 10 s that MySQL allows for a handshake.
@@ -37,12 +56,16 @@ function ask(password: () => unknown): Promise<unknown> {
   return withTimeout(5000, 'The `password` function timed out.', async () => password()).catch(() => undefined);
 }
 
-const consequences = {
-  cancel: 'a statement was not cancelled, and keeps its connection and locks until it ends',
-  read: 'transactions at REPEATABLE READ use locking reads instead, which can cause deadlocks',
+const messages = {
+  cancel:
+    "a statement could not be cancelled, and may keep its connection and locks until it ends; limit that with the server's " +
+    'statement or lock timeout',
+  read:
+    'a connection outside the pool has failed, so transactions at REPEATABLE READ use locking reads instead, which can ' +
+    "cause deadlocks; check the `password` option and the server's connection limit",
 } as const;
 
-type Purpose = keyof typeof consequences;
+type Purpose = keyof typeof messages;
 
 const logIntervalMs = 60_000;
 /** Keyed by driver, because all `Jobs` instances on an ORM share its patches. */
@@ -62,9 +85,5 @@ export function logSideFailure(em: EntityManager, purpose: Purpose, error: unkno
   }
 
   log.loggedAt.set(purpose, uptime.now());
-  log.logger.warn(
-    { event: 'side_connection_failed', purpose, error },
-    `a connection outside the pool has failed, so ${consequences[purpose]}; check the \`password\` option and the ` +
-      "server's connection limit",
-  );
+  log.logger.warn({ event: 'side_connection_failed', purpose, error }, messages[purpose]);
 }

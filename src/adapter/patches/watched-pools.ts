@@ -2,16 +2,9 @@
 // a public way to list its connections.
 import type { EntityManager } from '@mikro-orm/core';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { isTarnPool, markDisposed, type KnexClient, type TarnLogin, type TarnPool } from '../drivers/knex.ts';
+import { isTarnPool, type KnexClient, type TarnLogin, type TarnPool } from '../drivers/knex.ts';
 import { knexClientOf, replicasOf } from '../drivers/mikro-orm.ts';
-import {
-  baseClassOf,
-  isThreadClient,
-  isThreadPool,
-  threadSocketOf,
-  type ThreadClient,
-  type ThreadPool,
-} from '../drivers/mysql2.ts';
+import { isThreadClient, isThreadPool, threadSocketOf, type ThreadClient, type ThreadPool } from '../drivers/mysql2.ts';
 import { activeQueryOf, isPgPool, pgSocketOf, type PgClient, type PgPool } from '../drivers/pg.ts';
 import { bytesSentBy, type DriverSocket } from '../drivers/socket.ts';
 import { askMysql, identifyServer } from '../silence/mysql-sessions.ts';
@@ -26,9 +19,9 @@ import {
   type WatchedPool,
 } from '../silence/watched-pool.ts';
 import { beginsTransaction } from '../sql/statement-patterns.ts';
-import { checkoutOf, isGivenUp, recordCheckouts, type PooledClient } from './connection-holders.ts';
+import { checkoutOf, closeSocket, isGivenUp, recordCheckouts, type PooledClient } from './connection-holders.ts';
 import { statementsOf } from './mysql-clients.ts';
-import { passwordFunctionOf, withCurrentPassword } from './side-logins.ts';
+import { knexLoginOf, mysql2LoginOf, passwordFunctionOf, withCurrentPassword } from './side-logins.ts';
 
 type AnyWatch = Pick<SilenceWatch<object>, 'checkoutBegan' | 'checkoutEnded'>;
 
@@ -139,14 +132,6 @@ function endCursorWith(client: PgClient): void {
 }
 
 function threadPoolView(pool: ThreadPool, password: (() => Promise<unknown>) | undefined): WatchedPool<ThreadClient> {
-  const opener = async () => {
-    const Client = baseClassOf(pool._allConnections.toArray()[0]!);
-    const current = await password?.();
-    const own = { connectTimeout: 0, ...(current !== undefined && { password: current }) };
-
-    return () => new Client({ config: Object.assign(Object.create(pool.config.connectionConfig) as object, own) });
-  };
-
   return {
     isClosing: () => pool._closed!,
     connections: () => pool._allConnections.toArray(),
@@ -165,7 +150,7 @@ function threadPoolView(pool: ThreadPool, password: (() => Promise<unknown>) | u
         threadSocketOf(client)?.destroy();
       }
     },
-    ask: (ended, about) => askMysql(opener, ended, about),
+    ask: (ended, about) => askMysql(() => mysql2LoginOf(pool, password), ended, about),
   };
 }
 
@@ -209,28 +194,18 @@ function tarnPoolView(pool: TarnPool<PooledClient>, knex: KnexClient): WatchedPo
   };
 }
 
-/** Doesn't use `acquireRawConnection()`, whose login can't be cancelled. */
 function askThroughKnex(
   knex: KnexClient,
   ages: SessionAges,
   ended: AbortSignal,
   about: readonly object[],
 ): Question<PooledClient> {
-  const { Client, createConnection } = knex.driver!;
+  const { Client } = knex.driver!;
   const settings = async () => (await withCurrentPassword(knex)).connectionSettings;
-  const opener = async () => {
-    const given = await settings();
-    return () => createConnection!({ ...given, password: given.password, connectTimeout: 0 });
-  };
 
   return Client === undefined
-    ? askMysql(opener, ended, about.filter(isThreadClient))
+    ? askMysql(() => knexLoginOf(knex), ended, about.filter(isThreadClient))
     : askPostgresql({ Client, settings, ageOf: ages.of }, ended);
-}
-
-function closeSocket(client: PooledClient, error: Error): void {
-  markDisposed(client, error.message);
-  (isThreadClient(client) ? threadSocketOf(client) : pgSocketOf(client))?.destroy(error);
 }
 
 const inTransaction = new WeakMap<PgClient, boolean>();

@@ -7,13 +7,14 @@ import { timeoutError, type Question, type Sessions } from './watched-pool.ts';
  * variable instead would make a proxy pin the connection.
  */
 const serverRun = 'cast(uuid_short() >> 24 as char)';
+const identity = `connection_id() as id, ${serverRun} as server`;
 
 /** The server of each connection. Each counts its thread ids from 1, so they mean nothing on another one. */
 const servers = new WeakMap<ThreadClient, string | undefined>();
 /** The connections that still wait for the answer about their server. */
 const identifying = new WeakSet<ThreadClient>();
 
-/** Asks a connection, once, which server it leads to. Call it at a checkout, before any transaction begins. */
+/** Asks a connection, once, which server it leads to. Call it before its holder sends a statement. */
 export function identifyServer(client: ThreadClient): void {
   if (!servers.has(client)) {
     servers.set(client, undefined);
@@ -40,15 +41,7 @@ export function askMysql(
 
   const read = async () => {
     const open = await opener();
-    ended.throwIfAborted();
-    const client = open();
-    control = client;
-    // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
-    client.on('error', () => {});
-    ended.addEventListener('abort', () => void disconnect(client));
-    await new Promise<void>((resolve, reject) =>
-      client.connect((error: Error | null) => (error ? reject(error) : resolve())),
-    );
+    const client = await logIn(() => (control = open()), ended);
 
     return sessionsOn(client, about);
   };
@@ -60,6 +53,48 @@ export function askMysql(
   };
 }
 
+/**
+ * Opens a connection for `kill query`, which stays open until `ended` is aborted.
+ *
+ * @param open begins a login
+ * @returns a function that cancels the statement of `client`
+ * @throws if the client's thread id could be that of another session there
+ */
+export async function prepareKillQuery(
+  client: ThreadClient,
+  open: () => ThreadClient,
+  ended: AbortSignal,
+): Promise<() => Promise<unknown>> {
+  const control = await logIn(open, ended);
+  const [own] = await rowsOf(control, `select ${identity}`);
+  if (!knowsThreadOf(client, control, own!)) {
+    throw new Error("A new connection leads to another server than the statement's, or a proxy makes up thread ids.");
+  }
+
+  return () => kill(control, 'query', client);
+}
+
+async function logIn(open: () => ThreadClient, ended: AbortSignal): Promise<ThreadClient> {
+  ended.throwIfAborted();
+  const control = open();
+  // Without a listener, a broken connection would crash the process. The pending call rejects anyway.
+  control.on('error', () => {});
+  ended.addEventListener('abort', () => void disconnect(control));
+
+  return new Promise((resolve, reject) =>
+    control.connect((error: Error | null) => (error ? reject(error) : resolve(control))),
+  );
+}
+
+/**
+ * Whether the client's thread id names its session on the server of `control`.
+ *
+ * @param own the `identity` of `control`
+ */
+function knowsThreadOf(client: ThreadClient, control: ThreadClient, own: Record<string, unknown>): boolean {
+  return Number(own.id) === control.threadId && servers.get(client) === String(own.server);
+}
+
 /** Without a `quit`, the server would log an aborted connection. `mariadb` sends it in a later tick. */
 async function disconnect(control: ThreadClient): Promise<void> {
   const socket = threadSocketOf(control);
@@ -68,8 +103,8 @@ async function disconnect(control: ThreadClient): Promise<void> {
   socket?.destroy(timeoutError('The question has ended.'));
 }
 
-/** The operating system's error numbers are negative, and those of the `mariadb` client begin at 45,000. */
-function isRefusal(error: unknown): boolean {
+/** Whether the server has sent it. The operating system's error numbers are negative, and `mariadb`'s begin at 45,000. */
+export function isRefusal(error: unknown): boolean {
   const { errno = 0 } = Object(error) as { readonly errno?: number };
   return errno > 0 && errno < 45_000;
 }
@@ -77,7 +112,7 @@ function isRefusal(error: unknown): boolean {
 async function sessionsOn(control: ThreadClient, about: readonly ThreadClient[]): Promise<Sessions<ThreadClient>> {
   const [own] = await rowsOf(
     control,
-    `select connection_id() as id, ${serverRun} as server, @@read_only or @@innodb_read_only as is_replica,
+    `select ${identity}, @@read_only or @@innodb_read_only as is_replica,
       version() like '%MariaDB%' as is_mariadb`,
   );
   // A thread that can't send its answer isn't working. MariaDB lists an idle one as `Killed` after a `kill query`.
@@ -115,8 +150,8 @@ async function sessionsOn(control: ThreadClient, about: readonly ThreadClient[])
     },
 
     async end(client) {
-      const isOurs = servers.get(client) === server && threadOf(client)?.login === threadOf(control)!.login;
-      return isOurs && kill(control, client.threadId);
+      const isOurs = knowsThreadOf(client, control, own!) && threadOf(client)?.login === threadOf(control)!.login;
+      return isOurs && kill(control, 'connection', client);
     },
   };
 }
@@ -129,9 +164,9 @@ function exists(control: ThreadClient, threadId: number, isMariadb: boolean): Pr
   );
 }
 
-async function kill(control: ThreadClient, threadId: number): Promise<boolean> {
+async function kill(control: ThreadClient, what: 'query' | 'connection', { threadId }: ThreadClient): Promise<boolean> {
   try {
-    await rowsOf(control, `kill ${Number(threadId)}`);
+    await rowsOf(control, `kill ${what} ${Number(threadId)}`);
     return true;
   } catch (error) {
     if (isUnknownThread(error)) return false;

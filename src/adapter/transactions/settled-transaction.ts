@@ -1,8 +1,7 @@
 import { TransactionContext, type EntityManager, type EventSubscriber, type TransactionOptions } from '@mikro-orm/core';
 import { TransactionControlError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { canCancel, handleCancelClientErrors } from '../patches/cancel-client-errors.ts';
-import { sendWithOneListener } from '../patches/cancellable-statements.ts';
+import { canCancel, makeCancellable } from '../patches/cancellable-statements.ts';
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from './state/entity-graph.ts';
@@ -59,8 +58,7 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       transaction = begun;
       followRemovals(em, transaction);
       transaction.getEventManager().registerSubscriber(rawValues);
-      const isOnPg = await handleCancelClientErrors(transaction);
-      if (isOnPg && isCancellable) sendWithOneListener(transaction);
+      if (isCancellable) await makeCancellable(transaction);
       if (lock !== undefined) await lock(transaction, signal);
     },
     work: () => work(transaction),

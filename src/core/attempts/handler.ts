@@ -71,9 +71,8 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * transaction. Call this method once per attempt, as the handler's last step. The isolation level is READ COMMITTED.
    *
    * If the job is cancelled, times out or is lost (this attempt no longer owns it) meanwhile, everything is rolled
-   * back. MikroORM 7 cancels the running statement, and Kysely prints a line about that. With
-   * MikroORM 6, on SQLite and through a pooler, `work` runs to completion first. When the executor stops, `work` may
-   * still finish within `abortGrace`.
+   * back. MikroORM 7 cancels the running statement, and Kysely may print a line about that. With MikroORM 6 and on
+   * SQLite, `work` runs to completion first. When the executor stops, `work` may still finish within `abortGrace`.
    *
    * A rollback doesn't reset entities, so a later flush that writes one which `job.em` held then throws a
    * `PermanentError`. To record the failure, call `job.em.clear()` and load the entity again.

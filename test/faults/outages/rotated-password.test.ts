@@ -88,6 +88,18 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
     ['in job.transactional()', true],
     ['outside a transaction', false],
   ])('a statement %s', (_, isTransactional) => {
+    if (!isMysql(driver)) {
+      test('is cancelled without a password', async () => {
+        await rotate();
+        password = () => Promise.reject(new Error('no password today'));
+
+        await timeOut(isTransactional);
+
+        expect(failures()).toEqual([]);
+      });
+      return;
+    }
+
     test('is cancelled with the current password', async () => {
       await rotate();
 
@@ -96,15 +108,13 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
       expect(failures()).toEqual([]);
     });
 
-    if (isMysql(driver)) {
-      test("is cancelled with the pool's password if no other can be fetched", async () => {
-        password = () => Promise.reject(new Error('no password today'));
+    test("is cancelled with the pool's password if no other can be fetched", async () => {
+      password = () => Promise.reject(new Error('no password today'));
 
-        await timeOut(isTransactional);
+      await timeOut(isTransactional);
 
-        expect(failures()).toEqual([]);
-      });
-    }
+      expect(failures()).toEqual([]);
+    });
 
     test.each([
       ['is refused', () => 'expired'],

@@ -183,6 +183,17 @@ function ofMysql(flavor: MysqlFlavor): void {
     expect([sessions.verdictOn(hidden, 29), sessions.verdictOn(ended, 29)]).toEqual(['unknown', 'not_working']);
   });
 
+  test('no thread is ended through a proxy that makes up thread ids', async () => {
+    const [ours, other] = [await connect(mysqlUrl(flavor)), await connect(mysqlUrl(flavor))];
+    const madeUp = { get: () => other.threadId, set() {} };
+    const throughProxy = () => Object.defineProperty(open(mysqlUrl(flavor)), 'threadId', madeUp);
+    Object.defineProperty(ours, 'threadId', madeUp);
+
+    const sessions = await askMysql(async () => throughProxy, untilEndOfTest(), []).sessions;
+
+    expect(await sessions.end(ours, { evenIfWorking: true })).toBe(false);
+  });
+
   test("after a failover, the thread with the connection's id is spared, and a replica gives no verdict", async () => {
     const lost = await connect(mysqlUrl(flavor));
     const promoted = await startMysql(flavor);

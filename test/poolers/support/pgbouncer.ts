@@ -16,7 +16,8 @@ export class PgBouncer {
   readonly #folder: string;
   readonly #process: ChildProcess;
 
-  static async start(server: string): Promise<PgBouncer> {
+  /** @param more lines for its configuration */
+  static async start(server: string, more: readonly string[] = []): Promise<PgBouncer> {
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-pgbouncer-'));
     const port = await freePort();
     const { hostname, port: serverPort, username, password } = new URL(server);
@@ -30,6 +31,7 @@ export class PgBouncer {
       'auth_type = trust',
       `auth_file = ${folder}/users.txt`,
       'pool_mode = transaction',
+      ...more,
     ];
     fs.writeFileSync(path.join(folder, 'users.txt'), `"${username}" "${password}"\n`);
     fs.writeFileSync(path.join(folder, 'pgbouncer.ini'), settings.join('\n'));

@@ -67,7 +67,7 @@ export const layers: readonly Layer[] = [
   folder(
     'adapter/patches',
     ['core', 'adapter/drivers', 'adapter/sql', 'adapter/transactions/state', 'adapter/silence'],
-    ['@mikro-orm/core'],
+    ['@mikro-orm/core', 'node:net'],
   ),
   folder(
     'adapter/connection',

@@ -6,23 +6,30 @@ import pg from 'pg';
 import { asNobody, PostgresServer } from '../../../../scripts/postgres-server.ts';
 
 const selfSigned = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', '2', '-subj', '/CN=managed'];
-const access = ['hostssl all postgres all trust', 'hostssl all all all scram-sha-256'];
+const access = ['hostssl all postgres all trust', 'hostssl all all all scram-sha-256', 'local all postgres trust'];
 
 /** A PostgreSQL like a managed one: TLS only, with an untrusted certificate and a password. */
 export class SecureServer {
   /** For its user `app`, without the password. */
   readonly url: string;
-  readonly #folder: string;
+  readonly adminUrl: string;
+  /** Holds its Unix socket, `server.key` and `server.crt`. */
+  readonly folder: string;
   readonly #server: PostgresServer;
 
-  static async start(password: string): Promise<SecureServer> {
+  static async start(password: string, settings: Readonly<Record<string, string>> = {}): Promise<SecureServer> {
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'mikro-orm-jobs-secure-'));
     PostgresServer.initialise(folder);
     const files = ['-keyout', 'server.key', '-out', 'server.crt'];
     execFileSync('openssl', [...selfSigned, ...files], { ...asNobody(folder), stdio: 'pipe' });
     fs.writeFileSync(path.join(folder, 'pg_hba.conf'), access.join('\n'));
 
-    const server = await PostgresServer.start(folder, { ssl: 'on', fsync: 'off' });
+    const server = await PostgresServer.start(folder, {
+      ssl: 'on',
+      fsync: 'off',
+      unix_socket_directories: folder,
+      ...settings,
+    });
     const admin = new pg.Client({ connectionString: server.url, ssl: { rejectUnauthorized: false } });
     await admin.connect();
     await admin.query(`create role app login password '${password}'`);
@@ -32,13 +39,14 @@ export class SecureServer {
   }
 
   private constructor(folder: string, server: PostgresServer) {
-    this.#folder = folder;
+    this.folder = folder;
+    this.adminUrl = server.url;
     this.#server = server;
     this.url = server.url.replace('postgres:postgres@', 'app@');
   }
 
   async stop(): Promise<void> {
     await this.#server.stop();
-    fs.rmSync(this.#folder, { recursive: true });
+    fs.rmSync(this.folder, { recursive: true });
   }
 }
