@@ -100,8 +100,8 @@ forEachStore(kind => {
     const results = [...small.map(([, value]) => value), ...losing.map(([, value]) => value)];
     const handler = host.jobs.handler(doing, async job => {
       const result = results[job.payload];
-      // Wrapped in an array, since a returned promise or thenable would be awaited.
-      const first = await job.once('work', { ttl: '1h' }, async () => [result]);
+      // Wrapped, since a returned promise or thenable would be awaited.
+      const first = await job.once('work', { ttl: '1h' }, async () => ({ result }));
       const second = await job.once('work', { ttl: '1h' }, () => Promise.reject(new Error('worked twice')));
       done.set(job.payload, [first, second]);
     });
@@ -113,7 +113,7 @@ forEachStore(kind => {
     await runAll(host, [handler], results.length);
 
     const changed = small.filter(([, , json], index) => {
-      const expected = [JSON.parse(json) as unknown];
+      const expected = { result: JSON.parse(json) as unknown };
       return !isDeepStrictEqual(done.get(index), [expected, expected]);
     });
     expect(changed.map(([title]) => title)).toEqual([]);
