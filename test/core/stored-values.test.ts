@@ -29,6 +29,7 @@ describe.each([
     ['`hash`', z.object({ id }).transform(({ id }) => ({ userId: id })), user],
     ['`users[1].hash`', z.object({ users: z.array(z.object({ id })) }), { users: [{ id: 2 }, user] }],
     ['`a.hash`, `b.hash`', z.record(z.string(), z.object({ id })), { a: user, b: user }],
+    ['`hash`', z.union([z.object({ id, hash: z.string(), role: z.string() }), z.object({ id })]), user],
     ['`constructor`', z.object({ id }), { id: 1, constructor: 'secret' }],
   ])('refuses the dropped field %s, without its value (%#)', (name, schema, payload) => {
     for (const create of creators(wrap(schema))) {
@@ -50,6 +51,12 @@ describe.each([
   ])('stores %s as given', (_, schema, payload) => {
     for (const create of creators(wrap(schema))) expect(create(payload)).toBe(JSON.stringify(payload));
   });
+});
+
+test('a dropped field is refused beside a default that differs each time', () => {
+  const schema = z.object({ token: z.number().default(Math.random) });
+
+  expect(() => defineJob({ name: 'a', schema }).create({ hash: 1 } as never)).toThrow('`hash`');
 });
 
 test("a dropped field is accepted by createFromJson(), and by a failure job's schema", () => {

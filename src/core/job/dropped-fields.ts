@@ -19,9 +19,18 @@ export function droppedFields(text: string, schema: StandardSchema, { input, out
   collectMissing(input, output, [], missing);
   if (missing.length === 0) return missing;
 
-  return selectiveVendors.includes(schema['~standard'].vendor)
-    ? unreadFields(text, schema, missing)
-    : ineffectiveFields(text, schema, missing, output);
+  const haveNoEffect = (fields: readonly FieldPath[]) =>
+    probes.every(probe => isDeepStrictEqual(outputOf(schema, changed(text, fields, probe)), output));
+  if (selectiveVendors.includes(schema['~standard'].vendor)) {
+    // A union's member that doesn't match reads fields too.
+    const unread = unreadFields(text, schema, missing);
+    return unread.length === missing.length || haveNoEffect(missing) ? missing : unread;
+  }
+  if (haveNoEffect(missing)) return missing;
+
+  // Each name costs up to three validations of the whole value, and a record can have any number of them.
+  const byName = Map.groupBy(missing, field => field.at(-1));
+  return [...byName.values().take(20).filter(haveNoEffect)].flat();
 }
 
 /** Parses the text, and deletes these fields. */
@@ -75,20 +84,11 @@ function unreadFields(text: string, schema: StandardSchema, fields: readonly Fie
 }
 
 /** A field has no effect if neither its removal, nor another value, nor another type changes the output. */
-function ineffectiveFields(text: string, schema: StandardSchema, fields: readonly FieldPath[], output: unknown) {
-  const changes: Change[] = [
-    (holder, key) => delete holder[key],
-    (holder, key) => (holder[key] = !holder[key]),
-    (holder, key) => (holder[key] = `${typeof holder[key]}?`),
-  ];
-  const haveNoEffect = (some: readonly FieldPath[]) =>
-    changes.every(change => isDeepStrictEqual(outputOf(schema, changed(text, some, change)), output));
-  if (haveNoEffect(fields)) return [...fields];
-
-  // Each name costs up to three validations of the whole value, and a record can have any number of them.
-  const byName = Map.groupBy(fields, field => field.at(-1));
-  return [...byName.values().take(20).filter(haveNoEffect)].flat();
-}
+const probes: readonly Change[] = [
+  (holder, key) => delete holder[key],
+  (holder, key) => (holder[key] = !holder[key]),
+  (holder, key) => (holder[key] = `${typeof holder[key]}?`),
+];
 
 type Change = (holder: Json, key: string | number, field: FieldPath) => unknown;
 

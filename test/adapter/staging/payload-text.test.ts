@@ -57,7 +57,9 @@ forEachDriver(driver => {
       const [{ payload }] = await rows(host);
       expect(payload).toBe(submission.payload);
       expect(JSON.parse(payload)).toEqual({ [text]: [text, { nested: text }] });
-      expect((await host.jobs.submit(aSubmission({ scope: text, uniqueKey: key }))).matched).toBe('uniqueKey');
+      expect((await host.jobs.submit(aSubmission({ payload: text, scope: text, uniqueKey: key }))).matched).toBe(
+        'uniqueKey',
+      );
     },
   );
 

@@ -114,7 +114,7 @@ forEachStore(kind => {
   test('each string is a distinct unique key: case, normalisation form and trailing spaces are not folded', async () => {
     const keys = texts.filter(text => text !== '' && text.length <= 255);
     const submissions = (prefix: string) =>
-      keys.map((uniqueKey, index) => keyed.create(0, { id: `${prefix}-${index}`, scope: 'keys', uniqueKey }));
+      keys.map((uniqueKey, index) => keyed.createFromJson('0', { id: `${prefix}-${index}`, scope: 'keys', uniqueKey }));
 
     const first = await inBatches(submissions('first'), batch => host.jobs.submit(batch));
     const second = await inBatches(submissions('second'), batch => host.jobs.submit(batch));
