@@ -21,7 +21,6 @@ export function completeEnvironment<Em>(
       return given.isClosed ?? false;
     },
     beforeClose: listener => given.beforeClose?.(listener) ?? (() => {}),
-    hasUnflushed: em => given.hasUnflushed?.(em) ?? false,
     hasOpenTransaction: em => given.hasOpenTransaction?.(em) ?? false,
     runLazily,
     tenantOf: lazy => (given.tenantOf ? given.tenantOf(lazy) : lazy.isMade && lazy.em !== undefined ? null : []),

@@ -146,7 +146,7 @@ forEachDriver(driver => {
     await dropOrm(second);
   });
 
-  describe('the warning `unflushed_work`', () => {
+  describe('the refusal of unflushed changes', () => {
     type Job = RunningJob<unknown, Em>;
     let orm: TestOrm;
 
@@ -166,16 +166,15 @@ forEachDriver(driver => {
     const load = (em: Em) => em.findOneOrFail(Order, 'a', { populate: ['lines', 'tags'] });
     type Act = (order: Awaited<ReturnType<typeof load>>, em: Em) => unknown;
 
-    async function warningsOf(handle: (job: Job) => Promise<unknown>): Promise<number> {
+    async function refusalsOf(handle: (job: Job) => Promise<unknown>): Promise<number> {
       const log = new Log();
       const jobs = new Jobs({ orm, logger: log });
       await jobs.submit(work.create({}));
-      await testJobs(jobs).drain({
+      const { failed } = await testJobs(jobs).drain({
         handlers: [jobs.handler(work, async job => void (await handle(job)))],
-        throwErrors: true,
       });
 
-      return log.of('unflushed_work').length;
+      return failed + log.of('late_changes').length;
     }
 
     test.each<[string, Act]>([
@@ -184,8 +183,8 @@ forEachDriver(driver => {
       ['persists a stored entity', (order, em) => em.persist(order)],
       ['sets the stored value', order => (order.status = 'new')],
       ['changes a read-only entity', async (_, em) => ((await em.findAll(JobEntity))[0]!.priority = 5)],
-    ])('is not logged for a handler that only %s', async (_, act) => {
-      expect(await warningsOf(async ({ em }) => act(await load(em), em))).toBe(0);
+    ])('spares a handler that only %s', async (_, act) => {
+      expect(await refusalsOf(async ({ em }) => act(await load(em), em))).toBe(0);
     });
 
     describe.each<[string, Act]>([
@@ -199,18 +198,18 @@ forEachDriver(driver => {
       ['a new many-to-many link', (order, em) => order.tags.add(em.getReference(Tag, 'blue'))],
       ['a removed many-to-many link', order => order.tags.removeAll()],
     ])('for %s', (_, act) => {
-      test('is logged unless it is flushed', async () => {
-        expect(await warningsOf(async ({ em }) => act(await load(em), em))).toBe(1);
-        expect(await warningsOf(async ({ em }) => (act(await load(em), em), em.flush()))).toBe(0);
+      test('fails the job unless it is flushed', async () => {
+        expect(await refusalsOf(async ({ em }) => act(await load(em), em))).toBe(1);
+        expect(await refusalsOf(async ({ em }) => (act(await load(em), em), em.flush()))).toBe(0);
       });
 
-      test('is not logged when job.transactional() saves it', async () => {
+      test('does not apply when job.transactional() saves it', async () => {
         const handle = async (job: Job) => {
           const order = await load(job.em);
           await job.transactional(async em => void act(order, em));
         };
 
-        expect(await warningsOf(handle)).toBe(0);
+        expect(await refusalsOf(handle)).toBe(0);
       });
     });
   });

@@ -204,19 +204,14 @@ forEachDriver(driver => {
     expect([errors[0]?.error, await stored()]).toMatchObject([{ code: 'PERMANENT' }, unchanged]);
   });
 
-  test.each(['before', 'flushed', 'inside'])(
-    'a remove() is written by either advice of unflushed_work: %s',
-    async where => {
-      await run(async job => {
-        const entry = await job.em.findOneOrFail(Entry, 1);
-        if (where !== 'inside') job.em.remove(entry);
-        if (where === 'flushed') await job.em.flush();
-        await job.transactional(async () => void (where === 'inside' && job.em.remove(entry)));
-      });
+  test.each(['before', 'flushed', 'inside'])('a remove() is written once: %s', async where => {
+    await run(async job => {
+      const entry = await job.em.findOneOrFail(Entry, 1);
+      if (where !== 'inside') job.em.remove(entry);
+      if (where === 'flushed') await job.em.flush();
+      await job.transactional(async () => void (where === 'inside' && job.em.remove(entry)));
+    });
 
-      const advice = { event: 'unflushed_work', message: expect.stringContaining('inside the callback') };
-      expect(warnings).toMatchObject(where === 'before' ? [advice] : []);
-      expect(await orm.em.fork().count(Entry)).toBe(where === 'before' ? 1 : 0);
-    },
-  );
+    expect([warnings, await orm.em.fork().count(Entry)]).toEqual([[], 0]);
+  });
 });

@@ -1,10 +1,7 @@
 import { FlushMode } from '@mikro-orm/core';
-import type { EntityManager } from '@mikro-orm/postgresql';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { randomUUID } from 'node:crypto';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
-import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { latch, turns } from './support/latch.ts';
@@ -174,63 +171,6 @@ forEachDriver(driver => {
 
     // Only the commit writes it.
     expect(await found.opened).toBe(0);
-  });
-
-  test('only entities that a handler persisted or removed without flushing are logged as unflushed', async () => {
-    const note = (em: EntityManager) => em.create(Note, { id: randomUUID(), text: '' }, { persist: false });
-    const works: Record<string, (job: RunningJob<{ name: string }, EntityManager>) => Promise<unknown>> = {
-      nothing: async () => {},
-      persisted: async ({ em }) => void em.persist(note(em)),
-      removed: async ({ em }) => {
-        const stored = note(em);
-        await em.persist(stored).flush();
-        em.remove(stored);
-      },
-      flushed: ({ em }) => em.persist(note(em)).flush(),
-      transactional: job => job.transactional(async em => void em.persist(note(em))),
-      beside: async job => {
-        job.em.persist(job.em.create(Note, { id: 'beside', text: '' }));
-        await job.transactional(async () => {});
-      },
-      thrown: async ({ em }) => {
-        em.persist(note(em));
-        throw new PermanentError('no');
-      },
-    };
-    await world.jobs.submit(Object.keys(works).map(name => greet.create({ name }, { id: name })));
-    const executor = world.executor([
-      world.jobs.handler(greet, async job => void (await works[job.payload.name]!(job as never))),
-    ]);
-
-    await executor.start();
-    await until(async () => (await world.jobs.admin.counts()).byState.failed === 1);
-    await until(async () => (await world.jobs.admin.counts()).byState.succeeded === 6);
-    await executor.stop();
-
-    const told = world.log.of('unflushed_work').map(({ id }) => id);
-    expect(told.sort()).toEqual(['persisted', 'removed']);
-    // The transaction flushes what was persisted before it.
-    expect(await world.orm.em.fork().count(Note, { id: 'beside' })).toBe(1);
-  });
-
-  test('a transaction that a handler leaves open is rolled back and logged', async () => {
-    const write = (em: EntityManager) => em.persist(em.create(Note, { id: randomUUID(), text: 'open' })).flush();
-    const executor = world.executor([
-      world.jobs.handler(greet, async ({ em, payload }) => {
-        await em.begin();
-        await write(em);
-        if (payload.name === 'committed') await em.commit();
-      }),
-    ]);
-    const before = await world.orm.em.fork().count(Note);
-    await world.jobs.submit(['open', 'committed'].map(name => greet.create({ name }, { id: name })));
-
-    await executor.start();
-    await until(async () => (await world.jobs.admin.counts()).byState.succeeded === 2);
-    await executor.stop();
-
-    expect(world.log.of('open_transaction').map(({ id }) => id)).toEqual(['open']);
-    expect(await world.orm.em.fork().count(Note)).toBe(before + 1);
   });
 
   test('a job whose definition no executor knows stays queued', async () => {

@@ -202,17 +202,6 @@ forEachDriver(driver => {
     },
   );
 
-  test('a transaction that a handler leaves open is rolled back when it has ended', async () => {
-    await runOnce(async job => {
-      await job.em.begin();
-      await write(job.em);
-      await job.em.flush();
-    });
-
-    expect(await world.notes()).toEqual([]);
-    expect((await world.job('a')).state).toBe('succeeded');
-  });
-
   test('a second job.transactional() is rejected, whether or not the first committed', async () => {
     const refusals: unknown[] = [];
     const failure = new Error('x');

@@ -144,25 +144,6 @@ forEachDriver(driver => {
     });
   });
 
-  test.each(['beside everything', 'in a transaction'])(
-    "a handler's unflushed changes cause a warning, as in an executor: %s",
-    async where => {
-      const { jobs, kit, log } = shop;
-      const handlers = [
-        jobs.handler(step, ({ em }) => {
-          em.persist(em.create(Entry, { id: 'unflushed', text: '' }));
-        }),
-      ];
-      await shop.submit('a');
-
-      await (where === 'in a transaction'
-        ? shop.rolledBack(em => kit.drain({ em, handlers }))
-        : kit.drain({ handlers }));
-
-      expect(log.of('unflushed_work')).toMatchObject([{ level: 'warn', scope: '', id: 'a', attempt: 1 }]);
-    },
-  );
-
   test('a statement that fails in one handler affects neither the others nor the transaction', async () => {
     const { jobs, kit } = shop;
 

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   Cascade,
   helper,
@@ -117,11 +118,27 @@ export function differences(em: EntityManager, entity: object, one: Values, othe
   try {
     const names = Object.keys(em.getComparator().diffEntities(meta.class as never, one, other));
     // The snapshot of an unloaded reference may lack its primary key and discriminator.
-    return names.filter(name => !meta.primaryKeys.includes(name as never) && name !== meta.root.discriminatorColumn);
+    return names
+      .filter(name => !meta.primaryKeys.includes(name as never) && name !== meta.root.discriminatorColumn)
+      .filter(
+        name => !isReencoded(em, (meta.properties as Record<string, EntityProperty>)[name], one[name], other[name]),
+      );
   } catch {
     // A value that can't be compared, such as `raw()` in a date, is not the one that was loaded.
     return Object.keys(other);
   }
+}
+
+/** Whether a custom type whose output is random, as with encryption, has stored one value in these two ways. */
+function isReencoded(em: EntityManager, property: EntityProperty | undefined, one: unknown, other: unknown): boolean {
+  const type = property?.customType;
+  if (type === undefined || one == null || other == null) return false;
+
+  const platform = em.getPlatform();
+  const value: unknown = type.convertToJSValue(other, platform);
+  const encode = (): unknown => type.convertToDatabaseValue(value, platform);
+
+  return !Utils.equals(encode(), encode()) && isDeepStrictEqual(type.convertToJSValue(one, platform), value);
 }
 
 /** The unflushed changes at one moment, to tell later ones from them. */
@@ -129,9 +146,9 @@ export class PendingChanges {
   readonly #em: EntityManager;
   readonly #states = new Map<object, { readonly columns: Values; readonly related: readonly object[] } | 'removed'>();
 
-  constructor(em: EntityManager) {
+  constructor(em: EntityManager, entities: readonly object[] = changedIn(em)) {
     this.#em = em;
-    const changed = new Set(changedIn(em));
+    const changed = new Set(entities);
     for (const entity of changed) {
       const relations = helper(entity).__meta.relations.filter(
         each => isNew(entity) || isRelationChanged(entity, each),
@@ -152,17 +169,18 @@ export class PendingChanges {
 
   /** The entities that were changed, or changed again, after `earlier`. */
   since(earlier: PendingChanges | undefined): object[] {
-    return this.entities.filter(entity => {
-      const [before, now] = [earlier && earlier.#states.get(entity), this.#states.get(entity)];
-      if (typeof before !== 'object' || typeof now !== 'object') {
-        return before !== now;
-      }
+    return this.entities.filter(entity => this.hasChangedSince(entity, earlier));
+  }
 
-      return (
-        !isSameList(before.related, now.related) ||
-        differences(this.#em, entity, before.columns, now.columns).length > 0
-      );
-    });
+  hasChangedSince(entity: object, earlier: PendingChanges | undefined): boolean {
+    const [before, now] = [earlier && earlier.#states.get(entity), this.#states.get(entity)];
+    if (typeof before !== 'object' || typeof now !== 'object') {
+      return before !== now;
+    }
+
+    return (
+      !isSameList(before.related, now.related) || differences(this.#em, entity, before.columns, now.columns).length > 0
+    );
   }
 }
 

@@ -19,7 +19,7 @@ interface FlushMethods {
 }
 
 /**
- * Reports the flushes of one EntityManager, from its first `stageAndFlush()` on.
+ * Reports the flushes of one EntityManager: a handler's, or any from its first `stageAndFlush()` on.
  *
  * Upstream: MikroORM 6.6 to 7.2 never settle a flush that is queued behind a failing one, and emit no event for a flush
  * that fails outside a transaction of its own. Their events also don't tell which flush writes a change, because other

@@ -45,7 +45,7 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   readonly signal: AbortSignal;
   /**
    * An EntityManager for this attempt only. It is also the request context of the handler, so injected repositories use
-   * it.
+   * it. A handler that returns with unflushed changes or an open transaction fails permanently; `clear()` discards changes.
    */
   readonly em: Em;
   /** Reports progress, clamped to 0–100. Returns immediately; the value is written in the background. */

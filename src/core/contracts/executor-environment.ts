@@ -5,6 +5,10 @@ export interface LazyEm<Em> {
   /** Forked on first access. */
   readonly em: Em;
   readonly isMade: boolean;
+  /** Called inside the middleware, which may have given the handler other EntityManagers. */
+  handlerStarts?(): void;
+  /** The error for a handler that has returned with unflushed changes or an open transaction. */
+  unfinishedWork?(): Error | undefined | Promise<Error | undefined>;
   /**
    * Called when the handler has ended, even if the executor stopped waiting for it (see `abandoned` of `run`) and
    * the `work` passed to `runLazily` has already rejected.
@@ -49,9 +53,6 @@ export interface ExecutorEnvironment<Em> {
 
   /** @throws AmbientTransactionError if the calling code runs inside a transaction of the application */
   refuseTransaction(em: Em, operation: string, advice: string): void;
-
-  /** Whether flushing `em` would write anything. @default false */
-  hasUnflushed?(em: Em): boolean;
 
   /** Whether a transaction begun on `em` is still open; `run` rolls it back. @default false */
   hasOpenTransaction?(em: Em): boolean;

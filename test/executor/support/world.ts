@@ -75,7 +75,6 @@ export class World {
     const inTransaction = taps.settleInTransaction === undefined ? {} : { settle: taps.settleInTransaction };
     const environment: HostEnvironment<EntityManager> = {
       check: () => real.check(),
-      hasUnflushed: em => real.hasUnflushed(em),
       hasOpenTransaction: em => real.hasOpenTransaction(em),
       refuseTransaction: (em, operation, advice) => real.refuseTransaction(em, operation, advice),
       run: (work, abandoned) => real.run(work, abandoned),

@@ -1,0 +1,181 @@
+import {
+  EventType,
+  helper,
+  type Configuration,
+  type EntityManager,
+  type EventSubscriber,
+  type TransactionEventArgs,
+} from '@mikro-orm/core';
+import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { takeOverRemovals } from '../handlers/inherited-removals.ts';
+import { changedIn, isChanged, PendingChanges } from '../handlers/pending-changes.ts';
+import { observeFlushes, type FlushObserver } from '../patches/observe-flushes.ts';
+import { persistedDetached } from '../steps/hidden-changes.ts';
+import { entitiesOf, isNew, isStored } from '../transactions/state/entity-graph.ts';
+
+const watches = new WeakMap<EntityManager, ChangeWatch>();
+
+/** Call before a handler uses `em`, so that `unflushedRefusal()` can tell its own changes from the others. */
+export function watchChanges(em: EntityManager): void {
+  if (watches.has(em)) return;
+
+  const watch = new ChangeWatch(em);
+  watches.set(em, watch);
+  observeFlushes(em, watch);
+  em.getEventManager().registerSubscriber(transactionSubscriber);
+  if (hasLoadHooks(em)) em.getEventManager().registerSubscriber(loadSubscriber);
+}
+
+/**
+ * The error for a handler that has returned with changes that it never tried to write. Waits for flushes in progress,
+ * such as that of a listener that nobody awaits.
+ */
+export function unflushedRefusal(
+  ems: readonly EntityManager[],
+): PermanentError | undefined | Promise<PermanentError | undefined> {
+  for (const watch of ems.map(em => watches.get(em))) {
+    const entity = watch?.firstUnflushed();
+    if (entity === undefined) continue;
+    if (watch!.flushing !== null) return watch!.flushing.promise.then(() => unflushedRefusal(ems));
+
+    return new PermanentError(
+      `The handler returned with an unflushed change to an entity ${helper(entity).__meta.className}, which was not ` +
+        'written. Call `await em.flush()`, or make the change in `job.transactional()`. To discard a change that ' +
+        'only serves a calculation, call `em.clear()` before returning.',
+    );
+  }
+
+  return undefined;
+}
+
+/** For a handler inside a test's transaction, whose `em.transactional()` is a savepoint. MikroORM 6 has no events for those. */
+export function watchSavepoints(em: EntityManager): void {
+  const transactional = em.transactional.bind(em);
+
+  em.transactional = (...args) =>
+    transactional(...args).catch((error: unknown) => {
+      watches.get(em)?.transactionEnded(em, true);
+      throw error;
+    });
+}
+
+export function openTransactionRefusal(): PermanentError {
+  return new PermanentError(
+    'The handler returned with an open transaction, which was rolled back. Call `await em.commit()`, or use ' +
+      '`job.transactional()` instead of `em.begin()`.',
+  );
+}
+
+/**
+ * Makes `job.transactional()` write all pending changes of `job.em`. By itself, a transaction inherits no removals, and
+ * in MikroORM 6 no new entities without a key.
+ */
+export function takingOverChanges<Em extends EntityManager, T>(em: Em, work: (em: Em) => Promise<T>): typeof work {
+  const parent = em.getContext(false);
+
+  return transaction => {
+    const unitOfWork = parent.getUnitOfWork(false);
+    if (unitOfWork.getPersistStack().size > 0) {
+      transaction.persist([...[...unitOfWork.getPersistStack()].filter(isNew), ...persistedDetached(parent)]);
+    }
+    if (unitOfWork.getRemoveStack().size > 0) takeOverRemovals(parent, transaction);
+
+    return work(transaction);
+  };
+}
+
+/**
+ * Remembers the pending changes that aren't a forgotten flush: those that a failed flush or a rollback has left in the
+ * entities, and those that hooks make after a load or a write, as when they decrypt a property.
+ */
+class ChangeWatch implements FlushObserver {
+  flushing: PromiseWithResolvers<void> | null = null;
+  readonly #em: EntityManager;
+  #excused: WeakMap<object, PendingChanges> | undefined;
+
+  constructor(em: EntityManager) {
+    this.#em = em;
+  }
+
+  firstUnflushed(): object | undefined {
+    const unitOfWork = this.#em.getUnitOfWork(false);
+    const [removed] = unitOfWork.getRemoveStack();
+    if (removed !== undefined) return removed;
+
+    const now = new PendingChanges(this.#em);
+    return now.entities.find(entity => now.hasChangedSince(entity, this.#excused?.get(entity)));
+  }
+
+  excuse(changed: readonly object[]): void {
+    if (changed.length === 0) return;
+
+    const changes = new PendingChanges(this.#em, changed);
+    this.#excused ??= new WeakMap();
+    for (const entity of [...changed, ...changes.entities.filter(isNew)]) this.#excused.set(entity, changes);
+  }
+
+  /** Only the entities that the transaction shares with the handler are affected. */
+  transactionEnded(transaction: EntityManager, isRolledBack: boolean): void {
+    const orphans = isRolledBack ? [...this.#em.getUnitOfWork(false).getOrphanRemoveStack()].filter(isStored) : [];
+    const pending = [...changedIn(this.#em), ...orphans];
+    if (pending.length === 0) return;
+
+    // A new entity without a key is in no identity map.
+    const shared = new Set(entitiesOf(transaction));
+    this.excuse(pending.filter(entity => shared.has(entity) || (isRolledBack && isNew(entity))));
+  }
+
+  async around(flush: () => Promise<void>): Promise<void> {
+    this.flushing ??= Promise.withResolvers();
+    try {
+      await flush();
+    } catch (error) {
+      this.excuse(changedIn(this.#em));
+      throw error;
+    }
+
+    const written = this.#em.getUnitOfWork(false).getChangeSets();
+    this.excuse(written.map(({ entity }): object => entity).filter(entity => isChanged(this.#em, entity)));
+  }
+
+  idle(): void {
+    this.flushing?.resolve();
+    this.flushing = null;
+  }
+
+  computed(): void {}
+
+  cleared(): void {}
+}
+
+/** These may be registered on the ORM; see `TransactionSubscriber.library`. */
+type LibrarySubscriber = EventSubscriber & { readonly library: string };
+
+const transactionSubscriber: LibrarySubscriber = {
+  library: 'mikro-orm-jobs',
+  afterTransactionCommit: event => transactionEnded(event, false),
+  afterTransactionRollback: event => transactionEnded(event, true),
+};
+
+const loadSubscriber: LibrarySubscriber = {
+  library: 'mikro-orm-jobs',
+  onLoad({ em, entity }) {
+    const watch = watches.get(em);
+    if (watch !== undefined && isChanged(em, entity as object)) watch.excuse([entity as object]);
+  },
+};
+
+function transactionEnded({ em }: TransactionEventArgs, isRolledBack: boolean): void {
+  const watch = watches.get(em) ?? watches.get(em.config.get('context')(em.name)!);
+  // The transaction of a flush is covered by `around()`.
+  if (watch?.flushing === null) watch.transactionEnded(em, isRolledBack);
+}
+
+const loadHooks = new WeakMap<Configuration, boolean>();
+
+/** Without the application's own listeners, one of ours would slow down every query. */
+function hasLoadHooks(em: EntityManager): boolean {
+  return loadHooks.getOrInsertComputed(em.config, () =>
+    [...em.getMetadata()].some(meta => em.getEventManager().hasListeners(EventType.onLoad, meta)),
+  );
+}
