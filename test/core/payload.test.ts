@@ -232,7 +232,7 @@ describe('a schema', () => {
     const definition = defineJob({ name: 'a', schema });
 
     expect(() => definition.create('x' as never)).toThrow(
-      expect.objectContaining({ field: 'schema', message: expect.stringMatching(/asynchronous.*threw/) }),
+      expect.objectContaining({ field: 'schema', message: expect.stringMatching(/async.*threw/) }),
     );
     expect(() => definition.parse('"x"')).toThrow(PayloadInvalidError);
   });

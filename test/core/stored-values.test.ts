@@ -53,6 +53,14 @@ describe.each([
   });
 });
 
+test('a dropped field is refused after payloads whose fields were only renamed', () => {
+  const schema = z.object({ id: z.number(), of: z.object({}) }).transform(({ id, of }) => ({ userId: id, of }));
+  const { create } = defineJob({ name: 'a', schema });
+  create({ id: 1, of: {} });
+
+  expect(() => create({ id: 1, of: { id: 2 } } as never)).toThrow('drops `of.id`.');
+});
+
 test('a dropped field is refused beside a default that differs each time', () => {
   const schema = z.object({ token: z.number().default(Math.random) });
 

@@ -1,5 +1,3 @@
-/** An integer beyond 2^53 has at least 16 digits. Other texts are parsed without a reviver, which is much faster. */
-const longDigits = /(?<![\d."])\d{16}/;
 const integer = /^-?\d+$/;
 
 /**
@@ -9,12 +7,17 @@ const integer = /^-?\d+$/;
  * @param isExact every integer beyond 2^53 is a bigint
  */
 export function parseJson(text: string, isExact = false): unknown {
-  if (!longDigits.test(text)) return JSON.parse(text);
+  if (!hasLongDigits(text)) return JSON.parse(text);
 
   return JSON.parse(text, (_, value: unknown, { source = '' }: { source?: string } = {}) => {
     const isUnsafe = typeof value === 'number' && !Number.isSafeInteger(value) && integer.test(source);
     return isUnsafe && (isExact || !fitsNumber(source)) ? BigInt(source) : value;
   });
+}
+
+/** An integer beyond 2^53 has at least 16 digits. Other texts are parsed without a reviver, which is much faster. */
+export function hasLongDigits(text: string): boolean {
+  return /\d{16}/.test(text) && /(?<![\d."])\d{16}/.test(text);
 }
 
 /** Whether the number that these digits are read as is written with the same digits. */
@@ -24,9 +27,7 @@ export function fitsNumber(digits: string): boolean {
 
 /** Whether the text may have an integer beyond 2^53 that `parseJson` reads as a number. */
 export function hasUnsafeNumber(text: string): boolean {
-  if (!longDigits.test(text)) return false;
-
-  const candidates = text.match(/(?<![\d."])\d{16,}/g)!;
+  const candidates = text.match(/(?<![\d."])\d{16,}/g) ?? [];
   return candidates.some(digits => fitsNumber(digits) && !Number.isSafeInteger(Number(digits)));
 }
 

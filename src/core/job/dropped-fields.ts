@@ -19,6 +19,25 @@ export function droppedFields(text: string, schema: StandardSchema, { input, out
   collectMissing(input, output, [], missing);
   if (missing.length === 0) return missing;
 
+  const consumed = consumedFields.getOrInsertComputed(schema, () => new Set());
+  if (missing.every(field => consumed.has(nameOf(field)))) return [];
+
+  const dropped = ignoredOf(missing, text, schema, output);
+  // The keys of a record are unbounded.
+  if (dropped.length === 0 && consumed.size < 1000)
+    missing.slice(0, 1000).forEach(field => consumed.add(nameOf(field)));
+
+  return dropped;
+}
+
+/** The fields that each schema is known to transform, so that only the first payload pays for finding that out. */
+const consumedFields = new WeakMap<StandardSchema, Set<string>>();
+
+function nameOf(field: FieldPath): string {
+  return field.filter(key => typeof key === 'string').join('.');
+}
+
+function ignoredOf(missing: FieldPath[], text: string, schema: StandardSchema, output: unknown): FieldPath[] {
   const haveNoEffect = (fields: readonly FieldPath[]) =>
     probes.every(probe => isDeepStrictEqual(outputOf(schema, changed(text, fields, probe)), output));
   if (selectiveVendors.includes(schema['~standard'].vendor)) {
@@ -45,6 +64,8 @@ function collectMissing(input: unknown, output: unknown, path: Array<string | nu
     if (!Array.isArray(output) || output.length !== input.length) return;
 
     for (let index = 0; index < input.length; index++) {
+      if (typeof input[index] !== 'object') continue;
+
       path.push(index);
       collectMissing(input[index], output[index], path, missing);
       path.pop();

@@ -1,7 +1,7 @@
 import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
-import { parseJson, hasUnsafeNumber } from '../input/parse-json.ts';
+import { hasLongDigits, parseJson, hasUnsafeNumber } from '../input/parse-json.ts';
 import { byteLength, storable } from '../basics/text.ts';
 import { oversize } from './json-text.ts';
 import { describeIssues, valueAt, type StandardResult, type StandardSchema } from './standard-schema.ts';
@@ -43,7 +43,7 @@ export function syntaxProblem(json: string, { message }: Error): string {
 
 /** Standard Schema returns a promise in both cases, and its reason arrives too late for the error. */
 export const promiseCauses =
-  'returned a promise: either it is asynchronous, as every Yup schema is, or one of its transforms or checks threw an error';
+  'returned a promise: either it is async, as every Yup schema is, or one of its transforms or checks threw an error';
 
 /** A parsed JSON text, and the schema's output for it. Without a schema, they are the same. */
 export interface Validated {
@@ -114,9 +114,12 @@ export function parsePayload(text: string, schema: StandardSchema | undefined, a
  * the schema wants bigints: `BigInt()` would turn that number into another id.
  */
 function validate(text: string, schema: StandardSchema) {
-  const input = parseJson(text);
+  const isShort = !hasLongDigits(text);
+  const input: unknown = isShort ? JSON.parse(text) : parseJson(text);
   const result = resultOf(schema, input);
-  if (result !== null && hasUnsafeNumber(text) && (result.issues !== undefined || hasBigint(result.value))) {
+  if (isShort || result === null) return { input, result };
+
+  if (hasUnsafeNumber(text) && (result.issues !== undefined || hasBigint(result.value))) {
     const exact = parseJson(text, true);
     const second = resultOf(schema, exact);
     if (second !== null && second.issues === undefined) return { input: exact, result: second };
