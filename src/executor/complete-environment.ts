@@ -21,6 +21,7 @@ export function completeEnvironment<Em>(
       return given.isClosed ?? false;
     },
     beforeClose: listener => given.beforeClose?.(listener) ?? (() => {}),
+    watchCallback: em => given.watchCallback?.(em) ?? { around: async work => ({ value: await work() }), end() {} },
     hasOpenTransaction: em => given.hasOpenTransaction?.(em) ?? false,
     runLazily,
     tenantOf: lazy => (given.tenantOf ? given.tenantOf(lazy) : lazy.isMade && lazy.em !== undefined ? null : []),

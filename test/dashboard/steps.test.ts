@@ -194,9 +194,11 @@ forEachDriver(driver => {
     test('refreshes rarely if that counts many batches', async () => {
       await runOwner(on.jobs, awaitLabels, 'globex');
       await runOwner(on.jobs, async job => {
-        for (let index = 0; index <= 50; index++) {
-          await job.waitForBatch(`labels:${index}`, { timeout: '1d' });
-        }
+        const names = Array.from({ length: 51 }, (_, index) => `labels:${index}` as const);
+        await job.transactionalStep('labels:stage', async em => {
+          for (const name of names) await job.stageBatch(em, name, []);
+        });
+        for (const name of names) await job.waitForBatch(name, { timeout: '1d' });
       });
 
       expect((await visitor.get({ ...page, scope: 'globex' })).text).toContain('data-refresh="5"');

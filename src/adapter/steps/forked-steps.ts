@@ -16,7 +16,6 @@ import { entitiesOf } from '../transactions/state/entity-graph.ts';
 import { BranchTenants } from './branch-tenants.ts';
 import { collectionFields, droppedChangeWarnings } from './dropped-changes.ts';
 import { currentEms, type AttemptParts } from './attempt-parts.ts';
-import { OnceChanges } from './once-changes.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
 import { hasHiddenChanges } from './hidden-changes.ts';
@@ -51,7 +50,6 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #parts: AttemptParts<Em>;
   readonly #scope = new AsyncVariable<StepScope>();
   readonly #tenants: BranchTenants;
-  readonly #once: OnceChanges;
   readonly #owners: EntityOwners;
   readonly #commits: StepCommits<Em>;
   readonly #connections: HeldConnections;
@@ -80,7 +78,6 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   constructor(parts: AttemptParts<Em>) {
     this.#parts = parts;
     this.#tenants = new BranchTenants(parts);
-    this.#once = new OnceChanges(parts);
     this.#owners = new EntityOwners(parts.em);
     this.#commits = new StepCommits(parts);
     this.#connections = new HeldConnections(parts.em);
@@ -97,11 +94,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   }
 
   step(step: PlainStep): Promise<Checkpoint> {
-    return this.#inScope(step.name, (scope, check) =>
-      this.#once.duringStep(step.name, [scope.em, ...scope.others], returned =>
-        this.#runAndStore(scope, step, returned, check),
-      ),
-    );
+    return this.#inScope(step.name, (scope, check) => this.#runAndStore(scope, step, check));
   }
 
   transaction<T>(step: StepTransaction<Em, T>): Promise<T> {
@@ -125,10 +118,6 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
     this.#tenants.beforeBranches();
   }
 
-  onceCallback<T>(key: string, work: () => Promise<T>): Promise<T> {
-    return this.#once.duringCallback(key, work);
-  }
-
   releaseConnections(): Promise<boolean> {
     return this.#connections.release();
   }
@@ -144,7 +133,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
     }
   }
 
-  async #runAndStore(scope: StepScope<Em>, plain: PlainStep, returned: () => void, check: () => void) {
+  async #runAndStore(scope: StepScope<Em>, plain: PlainStep, check: () => void) {
     const { name, work, onUnflushed } = plain;
     const rollbacks = (scope.rollbacks = new CaughtRollbacks(scope.em));
     const step = await work().catch((error: unknown) => {
@@ -155,7 +144,6 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
     });
     scope.rollbacks = undefined;
     scope.hasReturned = true;
-    returned();
     if (scope.hasOpenTransaction() || scope.isFlushing) this.#refuse(refusals.leftOpen(name));
     scope.forgetDeleted();
 
@@ -208,7 +196,6 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   #subscribe(em: EntityManager): EntityManager {
     em.getEventManager().registerSubscriber(rawValues);
     em.getEventManager().registerSubscriber(this.#subscriber);
-    em.getEventManager().registerSubscriber(this.#once.subscriber);
 
     return em;
   }

@@ -88,6 +88,10 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * attempt at a time runs `work`; if it ends without a result, for example because its process died, another takes
    * over. If `work` throws, the key is released and the error is rethrown.
    *
+   * Entities that `work` changes in `job.em` commit with the result. A change counts as its own if it is made while
+   * `work` runs, so concurrent code must leave `job.em` alone. If earlier changes are unflushed, or calls overlap, the
+   * changes wait for the handler's flush instead, and a later failure of the attempt or step is permanent.
+   *
    * If the process dies after the effect but before the result is stored, the effect is repeated. So also pass the key
    * to the external system, if it accepts one, and add the scope there: `${job.scope}:${key}`.
    *
@@ -97,6 +101,9 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    *   transaction
    * @throws ResultInvalidError when you read a part that wasn't stored, such as an entity, a `Set` or a `Response`. Of a
    *   result with a cycle or over 1,000,000 bytes, nothing is stored. The work isn't repeated
+   * @throws PermanentError, which ends the job even if it is caught. If `work` returns after an abort of a `job.signal`
+   *   that the handler has read, no result is stored, and the job is `interrupted`. If its entity changes can't be
+   *   committed, the result is stored alone, and the job fails
    * @throws the signal's reason if the attempt has lost the job; AttemptSettledError after `transactional`
    */
   once<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>>;

@@ -25,6 +25,8 @@ export type Outcome =
   | { readonly kind: 'result_invalid'; readonly error: unknown }
   /** The timeout expired before the handler ended. An abandoned handler may still be running. */
   | { readonly kind: 'timed_out'; readonly error: unknown; readonly isAbandoned?: boolean }
+  /** An abort may have cut the callback of `job.once()` short, so only an operator may run the job again. */
+  | { readonly kind: 'held'; readonly error: unknown; readonly reason: 'timeout' | 'shutdown' }
   /** A cancellation was requested, the signal was aborted, and the handler threw. */
   | { readonly kind: 'cancelled'; readonly error: unknown };
 
@@ -58,6 +60,13 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
       return failed(attempt, outcome.kind, outcome.error, context);
     case 'timed_out':
       return timedOut(attempt, outcome, context);
+    case 'held':
+      return {
+        ...base(attempt, context),
+        outcome: 'interrupted',
+        failureReason: outcome.reason,
+        error: errorText(outcome.error),
+      };
     case 'cancelled':
       // The job's row has a cancel request, which makes the store write `cancelled` in place of `interrupted`.
       return {

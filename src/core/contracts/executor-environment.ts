@@ -18,6 +18,22 @@ export interface LazyEm<Em> {
   giveUp?(): void;
 }
 
+/** Follows one call of `job.once()`. */
+export interface ChangeWatch {
+  /** Runs its callback. */
+  around<T>(work: () => T | Promise<T>): Promise<{ value: T; changes?: CallbackChanges | undefined }>;
+  /** Call before the handler continues. */
+  end(): void;
+}
+
+/** The unflushed changes that a callback has left. */
+export interface CallbackChanges {
+  /** The class of a changed entity. */
+  readonly entity: string;
+  /** Whether a flush would also write changes that aren't the callback's, or would miss some that are. */
+  readonly isMixed: boolean;
+}
+
 /**
  * Gives an executor's handlers their EntityManager (`Em`), request context and transactions. The executor never uses an
  * EntityManager itself; it only passes it on.
@@ -53,6 +69,12 @@ export interface ExecutorEnvironment<Em> {
 
   /** @throws AmbientTransactionError if the calling code runs inside a transaction of the application */
   refuseTransaction(em: Em, operation: string, advice: string): void;
+
+  /**
+   * If the watch finds changes, `job.once()` commits them with `transactional`, whose store must then have the member
+   * `idempotency`. @default finds none
+   */
+  watchCallback?(em: Em): ChangeWatch;
 
   /** Whether a transaction begun on `em` is still open; `run` rolls it back. @default false */
   hasOpenTransaction?(em: Em): boolean;

@@ -1,8 +1,8 @@
 import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import { AmbientTransactionError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { LazyEm } from '../../core/contracts/executor-environment.ts';
-import { KeyInProgressError } from '../../core/basics/handler-errors.ts';
+import type { CallbackChanges, ChangeWatch, LazyEm } from '../../core/contracts/executor-environment.ts';
+import { KeyInProgressError, PermanentError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { FromJson } from '../../core/basics/from-json.ts';
@@ -11,7 +11,8 @@ import { prepareValue, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
-import type { RunningAttempt } from './running-attempt.ts';
+import type { AttemptSteps } from '../steps/attempt-steps.ts';
+import type { OnceCalls, RunningAttempt } from './running-attempt.ts';
 
 export interface OnceParts<Em> {
   readonly idempotency: IdempotencyStore;
@@ -21,14 +22,28 @@ export interface OnceParts<Em> {
   readonly logger: Logger;
 }
 
+/** The callback's result as JSON, and the entity changes that it has left. */
+interface Done {
+  readonly value: string | null;
+  readonly changes: CallbackChanges | undefined;
+}
+
+type Limits = ReturnType<typeof resolveOnce>;
+type Failure = NonNullable<ReturnType<OnceCalls['outcomeInstead']>>;
+
 /** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */
-export class Once<Em> {
+export class Once<Em> implements OnceCalls {
   readonly #run: RunningAttempt;
   readonly #lazy: LazyEm<Em>;
+  readonly #steps: AttemptSteps | null;
   readonly #parts: OnceParts<Em>;
   readonly #runningKeys = new Set<string>();
+  /** The changes that could not commit with their result. They are lost unless their step or the job succeeds. */
+  readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: (() => boolean) | undefined }> = [];
+  #failure: Failure | undefined;
 
-  constructor(run: RunningAttempt, lazy: LazyEm<Em>, parts: OnceParts<Em>) {
+  constructor(run: RunningAttempt, lazy: LazyEm<Em>, steps: AttemptSteps | null, parts: OnceParts<Em>) {
+    this.#steps = steps;
     this.#run = run;
     this.#lazy = lazy;
     this.#parts = parts;
@@ -43,7 +58,17 @@ export class Once<Em> {
     return result;
   }
 
+  throwIfFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  outcomeInstead(failure: { readonly error: unknown } | undefined): Failure | undefined {
+    const lost = this.#uncommitted.find(({ isStored }) => !isStored?.());
+    return this.#failure ?? (lost && failure && { kind: 'threw', error: mixedError(lost.entity, failure.error) });
+  }
+
   async #begin<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>> {
+    const isStored = this.#steps?.onceCalled();
     const limits = resolveOnce(key, options, work);
     this.#check();
     this.#refuseTransaction();
@@ -52,38 +77,70 @@ export class Once<Em> {
     }
 
     this.#runningKeys.add(key);
+    const watch = this.#parts.environment.watchCallback(this.#lazy.em);
+    const run = async () => {
+      const done = await this.#work(key, watch, work);
+      if (done.changes?.isMixed) this.#uncommitted.push({ entity: done.changes.entity, isStored });
+      return done;
+    };
+
     try {
-      return storedValue<T>(await this.#valueOf(key, limits, work), key);
+      return storedValue<T>(await this.#valueOf(key, limits, run), key);
     } finally {
+      watch.end();
       this.#runningKeys.delete(key);
     }
   }
 
-  /**
-   * Returns the key's stored result, running `work` if there is none. Claims the key again if the claim was lost before
-   * the result was stored, but never runs `work` twice.
-   */
-  async #valueOf(
-    key: string,
-    { ttlMs, claimTtlMs }: ReturnType<typeof resolveOnce>,
-    work: () => unknown,
-  ): Promise<string | null> {
-    const { idempotency } = this.#parts;
-    let done: { readonly value: string | null } | null = null;
-
-    for (;;) {
-      const claim = await this.#claim(key, claimTtlMs);
-      if (claim.answer === 'completed') {
-        return claim.value;
-      }
-
-      done ??= await this.#work(key, work);
-      const { value } = done;
-      const write = () => idempotency.completeKey(this.#run.ref, key, value, this.#timeAfter(ttlMs));
-      if ((await this.#complete(key, write)) === 'completed') {
-        return value;
-      }
+  /** Returns the key's stored result, running `work` if there is none. */
+  async #valueOf(key: string, limits: Limits, work: () => Promise<Done>): Promise<string | null> {
+    const claim = await this.#claim(key, limits.claimTtlMs);
+    if (claim.answer === 'completed') {
+      return claim.value;
     }
+
+    const { value, changes } = await work();
+    if (changes === undefined || changes.isMixed) {
+      return this.#store(key, limits, value);
+    }
+
+    try {
+      await this.#commit(key, limits, value);
+      return value;
+    } catch (cause) {
+      // A flush can't be repeated, because it alters the entities. The result alone keeps a retry from calling again.
+      const error = this.#fail({ kind: 'threw', error: commitError(changes.entity, cause) });
+      await this.#store(key, limits, value);
+      throw error;
+    }
+  }
+
+  /** Claims the key again if the claim was lost before the result was stored. @returns the stored result */
+  async #store(key: string, { ttlMs, claimTtlMs }: Limits, value: string | null): Promise<string | null> {
+    const write = () => this.#parts.idempotency.completeKey(this.#run.ref, key, value, this.#timeAfter(ttlMs));
+
+    while ((await this.#persistently(key, write)) === 'lost') {
+      const claim = await this.#claim(key, claimTtlMs);
+      if (claim.answer === 'completed') return claim.value;
+    }
+    return value;
+  }
+
+  /** Stores the result and flushes `job.em`, in one transaction. A timeout or cancel doesn't roll that back. */
+  async #commit(key: string, { ttlMs, claimTtlMs }: Limits, value: string | null): Promise<void> {
+    const { environment, idempotency } = this.#parts;
+    const { ref } = this.#run;
+    const complete = async (store: object) => {
+      const inside = (store as Pick<OnceParts<Em>, 'idempotency'>).idempotency;
+      if ((await inside.completeKey(ref, key, value, this.#timeAfter(ttlMs))) === 'lost') {
+        throw new Error('The attempt no longer holds the key.');
+      }
+    };
+
+    // Waits out an outage before the flush, which has only one try.
+    await this.#persistently(key, () => idempotency.claimKey(ref, key, this.#timeAfter(claimTtlMs)));
+    this.#check();
+    await environment.transactional(this.#lazy.em, async () => {}, complete, new AbortController().signal);
   }
 
   async #claim(key: string, claimTtlMs: number) {
@@ -103,31 +160,42 @@ export class Once<Em> {
     }
   }
 
-  async #work(key: string, work: () => unknown): Promise<{ readonly value: string | null }> {
+  async #work(key: string, watch: ChangeWatch, work: () => unknown): Promise<Done> {
     try {
-      const returned = await work();
+      // A handler may still compensate after a cancel. Otherwise an effect begins only if its result can be stored.
+      if (!this.#run.wasAborted('cancelled')) {
+        this.throwIfFailed();
+        if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
+      }
+
+      const { value: returned, changes } = await watch.around(work);
+      this.#refuseCutShort();
       const value = returned === undefined ? null : prepareValue(returned, 'effect').text;
-      this.#warnIfCutShort(key);
-      return { value };
+      return { value, changes };
     } catch (error) {
       await this.#release(key);
       throw error;
     }
   }
 
-  /** The result is stored anyway, because repeating work that was complete could charge twice. */
-  #warnIfCutShort(key: string): void {
-    if (this.#run.isSignalUsed && this.#run.signal.aborted && !this.#isGone) {
-      this.#parts.logger.warn(
-        { event: 'once_cut_short', ...attemptFields(this.#run.attempt), key },
-        'the callback of `job.once()` returned after `job.signal` had fired; its work counts as done, although it may ' +
-          'be incomplete; if the callback stops early, end it with `job.signal.throwIfAborted()`',
-      );
+  /** A stored result would skip the rest of the work, and an automatic retry could repeat work that was complete. */
+  #refuseCutShort(): void {
+    const run = this.#run;
+    if (run.isSignalUsed && run.signal.aborted && !this.#isGone) {
+      const reason = run.wasAborted('timed_out') ? 'timeout' : 'shutdown';
+      throw this.#fail({ kind: 'held', reason, error: cutShortError(run.signal.reason) });
     }
   }
 
+  /** Decides the attempt's outcome even if the handler catches the error, and returns that error. */
+  #fail(failure: Failure): unknown {
+    this.#failure ??= failure;
+    this.#steps?.fail(failure.error);
+    return failure.error;
+  }
+
   /** Retries for as long as the attempt may run, because the side effect is repeated if its result isn't stored. */
-  #complete(key: string, complete: () => Promise<'completed' | 'lost'>): Promise<'completed' | 'lost'> {
+  #persistently<T>(key: string, write: () => Promise<T>): Promise<T | 'lost'> {
     let hasFailed = false;
 
     return retryUntilAborted(async () => {
@@ -136,7 +204,7 @@ export class Once<Em> {
       }
 
       try {
-        return await complete();
+        return await write();
       } catch (error) {
         if (!hasFailed) {
           hasFailed = true;
@@ -196,4 +264,32 @@ export class Once<Em> {
   #timeAfter(ms: number): number {
     return this.#parts.clock.now() + microsOfMs(ms);
   }
+}
+
+// These leave the key out: it is the user's data, and would split a group of dead letters.
+
+function cutShortError(cause: unknown): PermanentError {
+  return new PermanentError(
+    'The callback of `job.once()` returned after `job.signal` had fired, so its work may be incomplete, and no result ' +
+      'was stored. Check its effect before you retry the job, which calls it again. If it is safe to repeat, end it ' +
+      'with `job.signal.throwIfAborted()`.',
+    { cause },
+  );
+}
+
+function commitError(entity: string, cause: unknown): PermanentError {
+  return new PermanentError(
+    `The callback of \`job.once()\` has had its effect, but its change to an entity ${entity} could not be committed. A ` +
+      'retry skips the callback, so make that change yourself. To have it retried, make it after `job.once()`.',
+    { cause },
+  );
+}
+
+function mixedError(entity: string, cause: unknown): PermanentError {
+  return new PermanentError(
+    `The attempt failed after the callback of \`job.once()\` had changed an entity ${entity}. That change could not ` +
+      'commit with the result, because it was mixed with others or in another ORM, and a retry skips the callback. ' +
+      'Check its row. Change entities after `job.once()`, or flush before it and make one call at a time.',
+    { cause },
+  );
 }

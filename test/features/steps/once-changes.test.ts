@@ -1,97 +1,138 @@
-import { expect, test } from '@jest/globals';
-import { defineWorkflow, type JobOf } from '../../../src/index.ts';
+import { describe, expect, test } from '@jest/globals';
+import { defineJob, defineWorkflow, type JobOf } from '../../../src/index.ts';
+import { testJobs } from '../../../src/testing/index.ts';
+import { turns } from '../../executor/support/latch.ts';
 import { Note } from '../../executor/support/note.entity.ts';
-import { until } from '../../support/until.ts';
+import { mikroOrmMajor } from '../../support/orm.ts';
 import { fail, hour, ignore } from './flow.ts';
 import { forEachDatabase, type Em } from './support.ts';
 
-const payment = defineWorkflow<null>()({ name: 'pay', steps: ['charge'], maxAttempts: 2 });
+const plain = defineJob<null>()({ name: 'pay', maxAttempts: 3 });
+const stepped = defineWorkflow<null>()({ name: 'pay.in-step', steps: ['charge'], maxAttempts: 3 });
 
-type Job = JobOf<typeof payment, Em>;
-type Work = (job: Job, note: Note) => Promise<unknown>;
+interface Context {
+  readonly em: Em;
+  readonly a: Note;
+  readonly b: Note;
+  /** Calls `job.once()`. */
+  readonly once: (work: () => unknown, key?: string) => Promise<unknown>;
+}
+type Work = (context: Context) => Promise<unknown>;
 
-const once = (job: Job, work: () => unknown) => job.once(job.id, { ttl: '30d' }, async () => void (await work()));
-const pay: Work = (job, note) => once(job, () => (note.text = 'paid'));
+const append = (note: Note, text = 'paid') => void (note.text += text);
+const pay: Work = ({ once, a }) => once(() => append(a));
+const clash: Work = ({ once, em, a }) => once(() => (append(a), em.create(Note, { id: 'taken', text: '' })));
 
 forEachDatabase(world => {
-  const reports = () => world.log.of('unflushed_work').filter(entry => 'key' in entry);
+  describe.each(['a handler', 'a step', 'a step with its own attempts', "a test's transaction"])('in %s', place => {
+    /** Runs `work` and flushes. The first attempt fails in between, unless `failsOnce` is false. */
+    async function run(work: Work, failsOnce = true) {
+      const notes = ['a', 'b', 'taken'].map(id => ({ id, text: '' }));
+      await world.orm.em.fork().insertMany(Note, notes);
+      let calls = 0;
 
-  /** Runs a step that calls `failFirst` at the end of its first attempt. */
-  async function run(work: Work, failFirst: (em: Em) => unknown = () => fail()) {
-    await world.orm.em.fork().insertMany(
-      Note,
-      ['n', 'taken'].map(id => ({ id, text: '' })),
-    );
-    const {
-      job: { id },
-    } = await world.jobs.submit(payment.create(null));
-    const handler = world.jobs.handler(payment, async job => {
-      await job.step('charge', async () => {
-        await work(job, await job.em.findOneOrFail(Note, 'n'));
-        if (job.attempt === 1) await failFirst(job.em);
+      const handle = async (job: JobOf<typeof plain, Em>) => {
+        const [a, b] = await job.em.find(Note, ['a', 'b'], { orderBy: { id: 'asc' } });
+        const once: Context['once'] = (callback, key = '') =>
+          job.once(job.id + key, { ttl: '30d' }, async () => void (calls++, await callback()));
+        await work({ em: job.em, a: a!, b: b!, once });
+        if (failsOnce && job.attempt === 1) fail();
+        await job.em.flush();
+      };
+      const options = place.endsWith('attempts') ? { maxAttempts: 3 } : undefined;
+      const handlers = [
+        world.jobs.handler(plain, handle),
+        world.jobs.handler(stepped, job => job.step('charge', () => handle(job as never), options)),
+      ];
+      const { job } = await world.jobs.submit((place.startsWith('a step') ? stepped : plain).create(null));
+
+      const drain = async (em?: Em) => {
+        const kit = testJobs(world.jobs);
+        kit.clock.restore();
+        await kit.drain({ em, handlers });
+        world.clock.advance(hour);
+        await kit.drain({ em, handlers });
+      };
+      const finish = async () => {
+        await (place.endsWith('transaction') ? world.orm.em.fork().transactional(drain) : drain());
+        const stored = await world.orm.em.fork().find(Note, { id: { $ne: 'taken' } }, { orderBy: { id: 'asc' } });
+        const { state, lastError } = (await world.jobs.get(job.id))!;
+
+        return { state, lastError, calls, notes: stored.map(({ id, text }) => `${id}:${text}`).join(' ') };
+      };
+
+      return { ...(await finish()), retry: () => world.jobs.resurrect(job.id).then(finish) };
+    }
+
+    // prettier-ignore
+    test.each<[string, Work, notes: string, calls?: number]>([
+      ['a change in the callback', pay, 'a:paid b:'],
+      ['a new entity', ({ once, em }) => once(() => em.create(Note, { id: 'c', text: '' })), 'a: b: c:'],
+      ['a removal', ({ once, em, b }) => once(() => em.remove(b)), 'a:'],
+      ['a change of each call in a loop', ({ once, a }) => once(() => append(a, '1'), '1').then(() => once(() => append(a, '2'))), 'a:12 b:', 2],
+      ['a change that the callback flushes', ({ once, em, a }) => once(() => (append(a), em.flush())), 'a:paid b:'],
+      ['a change before the call', ({ once, a }) => (append(a), once(ignore)), 'a:paid b:'],
+      ['a change between two calls', ({ once, a }) => once(ignore, '1').then(() => (append(a), once(ignore))), 'a:paid b:', 2],
+      ['a change after each of two concurrent calls', ({ once, a, b }) => Promise.all([a, b].map((note, at) => once(() => turns(at * 200), note.id).then(() => append(note)))), 'a:paid b:paid', 2],
+    ])('%s is written once, although the attempt fails', async (_, work, notes, calls = 1) => {
+      expect(await run(work)).toMatchObject({ state: 'succeeded', calls, notes });
+    });
+
+    // MikroORM 6 has no event for the rollback of a savepoint.
+    if (mikroOrmMajor !== 6 || !place.endsWith('transaction')) {
+      test('a change whose transaction the callback has caught is not committed', async () => {
+        const result = await run(async ({ once, em, a }) => {
+          await once(() => em.transactional(async () => (append(a), fail())).catch(ignore));
+          em.clear();
+        });
+
+        expect(result).toMatchObject({ state: 'succeeded', calls: 1, notes: 'a: b:' });
+      });
+    }
+
+    test.each<[string, Work]>([
+      ['', clash],
+      [', even if the handler catches the error', context => clash(context).catch(() => context.em.clear())],
+    ])('a change that cannot be committed fails the job, and never repeats the call%s', async (_, work) => {
+      const result = await run(work, false);
+
+      expect(result).toMatchObject({ state: 'failed', calls: 1, notes: 'a: b:' });
+      expect(result.lastError).toMatch(/entity Note could not be committed/);
+      expect(await result.retry()).toMatchObject({ state: 'succeeded', calls: 1 });
+    });
+
+    // prettier-ignore
+    describe.each<[string, Work]>([
+      ['an earlier change', context => (append(context.b), pay(context))],
+      ['a concurrent call', ({ once, a, b }) => Promise.all([a, b].map(note => once(() => turns(200).then(() => append(note)), note.id)))],
+    ])('a change in the callback beside %s', (_, work) => {
+      test('is written by the next flush', async () => {
+        expect(await run(work, false)).toMatchObject({ state: 'succeeded', notes: 'a:paid b:paid' });
+      });
+
+      test('makes a failure permanent', async () => {
+        const result = await run(work);
+
+        expect(result).toMatchObject({ state: 'failed', notes: 'a: b:' });
+        expect(result.lastError).toMatch(/had changed an entity Note/);
       });
     });
-
-    await world.drain(handler);
-    world.clock.advance(hour);
-    await world.drain(handler);
-    const { text } = await world.orm.em.fork().findOneOrFail(Note, 'n');
-
-    return { id, text, state: await world.stateOf(id), levels: reports().map(({ level }) => level) };
-  }
-
-  test.each<[string, Work]>([
-    ['a change', pay],
-    ['a second change', (job, note) => ((note.text = job.attempt === 1 ? 'charging' : ''), pay(job, note))],
-    ['a new entity', job => once(job, () => job.em.create(Note, { id: 'new', text: '' }))],
-    ['a removal', (job, note) => once(job, () => job.em.remove(note))],
-    [
-      'a change that was rolled back',
-      (job, note) => pay(job, note).then(() => job.em.transactional(em => em.flush().then(() => fail())).catch(ignore)),
-    ],
-  ])('%s in once() that a failed step loses is logged as an error with the key', async (_, work) => {
-    const result = await run(work);
-
-    expect(result).toMatchObject({ state: 'succeeded', text: '', levels: ['warn', 'error'] });
-    expect(reports()[1]).toMatchObject({ step: 'charge', key: result.id, entity: 'Note' });
   });
 
-  test.each<[string, string[], Work]>([
-    ['follows once()', [], (job, note) => once(job, ignore).then(() => (note.text = 'paid'))],
-    ['precedes once()', [], (job, note) => ((note.text = 'paid'), once(job, ignore))],
-    ['is flushed in the callback', [], (job, note) => once(job, () => ((note.text = 'paid'), job.em.flush()))],
-    ['is flushed after the callback', ['warn'], (job, note) => pay(job, note).then(() => job.em.flush())],
-  ])('a change that %s is written, and logs %j', async (_, levels, work) => {
-    expect(await run(work)).toMatchObject({ state: 'succeeded', text: 'paid', levels });
-  });
-
-  test("a step that doesn't fail gets only the warning", async () => {
-    expect(await run(pay, ignore)).toMatchObject({ text: 'paid', levels: ['warn'] });
-  });
-
-  test("a failure of the step's commit loses the change too", async () => {
-    const result = await run(pay, em => em.create(Note, { id: 'taken', text: '' }));
-    expect(result).toMatchObject({ text: '', levels: ['warn', 'error'] });
-  });
-
-  test('a callback that outlasts its failed step is reported', async () => {
-    let [hasBegun, hasFailed] = [false, false];
-    await world.jobs.submit(payment.create(null));
-    const handler = world.jobs.handler(payment, async job => {
-      let late: Promise<unknown> | undefined;
-      const create = () => (
-        (hasBegun = true),
-        until(() => hasFailed).then(() => job.em.create(Note, { id: 'n', text: '' }))
-      );
-      await job
-        .step('charge', () => ((late = once(job, create)), until(() => hasBegun).then(() => fail())))
-        .catch(ignore);
-      hasFailed = true;
-      await late;
+  test('a failure after a step has committed its mixed changes is retried', async () => {
+    await world.orm.em.fork().insert(Note, { id: 'a', text: '' });
+    const { job } = await world.jobs.submit(stepped.create(null));
+    const handler = world.jobs.handler(stepped, async ({ em, id, once, step }) => {
+      await step('charge', async () => {
+        const note = await em.findOneOrFail(Note, 'a');
+        append(note);
+        await once(id, { ttl: '1d' }, async () => append(note));
+      });
+      fail();
     });
 
     await world.drain(handler);
 
-    expect(reports()).toMatchObject([{ level: 'error' }]);
+    expect(await world.stateOf(job.id)).toBe('queued');
   });
 });
