@@ -1,7 +1,7 @@
-import { ChangeSetType, helper, ReferenceKind, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
+import { helper, ReferenceKind, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
 import { listedName, type StepError } from '../../core/job/steps.ts';
 import { isChanged } from '../handlers/pending-changes.ts';
-import { entitiesOf, isLoaded, targetsOf } from '../transactions/state/entity-graph.ts';
+import { entitiesOf, isLoaded, isStored, targetsOf } from '../transactions/state/entity-graph.ts';
 import { changedAfterStep, foreignRelation, foreignWrite } from './refusals.ts';
 
 /** Bounds the entities of one owner that are compared repeatedly, or kept after they have left their identity map. */
@@ -62,11 +62,9 @@ export class EntityOwners {
     let managed: Set<object> | undefined;
 
     // No event announces an entity from a constructor. Any other unknown one comes from a cache of the application.
-    for (const { entity, type } of changeSets.filter(each => !this.#owners.has(each.entity))) {
+    for (const { entity } of changeSets.filter(each => !this.#owners.has(each.entity))) {
       const isOwn =
-        type === ChangeSetType.CREATE ||
-        !isLoaded(entity) ||
-        (managed ??= new Set(unitOfWork.getIdentityMap())).has(entity);
+        !isStored(entity) || !isLoaded(entity) || (managed ??= new Set(unitOfWork.getIdentityMap())).has(entity);
       this.claim(isOwn ? writer : this.outside, entity);
     }
 

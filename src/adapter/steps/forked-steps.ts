@@ -19,6 +19,7 @@ import { currentEms, type AttemptParts } from './attempt-parts.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
 import { hasHiddenChanges } from './hidden-changes.ts';
+import { ParallelWrites } from './parallel-writes.ts';
 import * as refusals from './refusals.ts';
 import { StepCommits } from './step-commits.ts';
 import { StepScope, watchTransactions } from './step-scope.ts';
@@ -51,6 +52,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #scope = new AsyncVariable<StepScope>();
   readonly #tenants: BranchTenants;
   readonly #owners: EntityOwners;
+  readonly #parallelWrites = new ParallelWrites();
   readonly #commits: StepCommits<Em>;
   readonly #connections: HeldConnections;
   readonly #hasOpenTransaction: () => boolean;
@@ -65,12 +67,17 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
       const scope = this.#scope.get();
       scope?.onFlush(flush);
       this.#refuse(this.#owners.checkFlush(scope?.owner ?? this.#owners.outside, flush.uow));
+      this.#refuse(scope && this.#parallelWrites.checkFlush(scope.owner, flush.uow, flush.em.getTransactionContext()));
     },
     afterFlush: flush => this.#scope.get()?.afterFlush(flush),
     beforeTransactionStart: ({ em }) => this.#scope.get()?.rollbacks?.started(em),
     afterTransactionRollback: ({ em, transaction }) => {
-      this.#scope.get()?.hookEntities.rolledBack(transaction as object);
-      this.#scope.get()?.rollbacks?.rolledBack(em);
+      const scope = this.#scope.get();
+      if (scope === undefined) return;
+
+      scope.hookEntities.rolledBack(transaction as object);
+      scope.rollbacks?.rolledBack(em);
+      this.#parallelWrites.rolledBack(scope.owner, transaction);
     },
   };
 
@@ -170,6 +177,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
       const check = () => this.#refuse(scope.refusal ?? checkForeign() ?? this.#checkUnwritten(scope));
       const stopListening = beforeManyToManyLoad(scope.em, relation => this.#warnOfManyToMany(scope, relation));
 
+      this.#parallelWrites.began(scope.owner);
       try {
         return await this.#scope.run(scope, () => work(scope, check));
       } catch (error) {
@@ -178,6 +186,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
         throw error;
       } finally {
         stopListening();
+        this.#parallelWrites.ended(scope.owner);
         this.#owners.ended(scope.owner, [scope.em, ...others]);
       }
     });

@@ -36,6 +36,14 @@ export function foreignRelation(step: string | undefined, entity: object, owner:
   );
 }
 
+export function lostUpdate(step: string, other: string, entity: object, property: string): StepError {
+  return refusal(
+    step,
+    `${subject(step)} would overwrite \`${property}\` of ${named(entity)}, which ${subject(other)} has changed in ` +
+      'parallel. Change it after the branches, with `raw()`, or in `job.transactionalStep()` calls, which take turns.',
+  );
+}
+
 export function changedBesideRolledBack(step: string, entity: object): StepError {
   return refusal(
     step,

@@ -163,6 +163,22 @@ forEachDatabase(
       const isDropped = mikroOrmMajor === 6 && where === 'a plain step';
       const flushAndRemove = (em: Em, cart: Cart) => em.flush().then(() => cart.lines.remove(({ id }) => id === 11));
 
+      test('may be removed again if it comes from a constructor', async () => {
+        await run(job =>
+          unit(job, async em => {
+            const cart = await em.findOneOrFail(Cart, 1, { populate: ['lines'] });
+            const add = (id: number) => cart.lines.add(Object.assign(new Line(), { id }));
+            const afterCreate = ({ entity }: { entity: Line }) => void (entity.id === 10 && add(11));
+            em.getEventManager().registerSubscriber({ afterCreate } as object);
+            add(10);
+            await flushAndRemove(em, cart);
+            cart.amount++;
+          }),
+        );
+
+        expect([await world.orm.em.fork().count(Line, { cart: 1 }), await amount()]).toEqual([3, 1]);
+      });
+
       test.each<[string, (em: Em, cart: Cart) => unknown, number, string[]]>([
         ['is written by the last flush', () => {}, 4, []],
         [
