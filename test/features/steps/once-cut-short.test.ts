@@ -13,7 +13,7 @@ const stepped = defineWorkflow<null>()({ name: 'send.in-step', steps: ['send'], 
 type Job = JobOf<typeof plain, Em>;
 type Handle = (job: Job, send: () => Promise<unknown>) => Promise<unknown>;
 
-const aborted = async ({ signal }: Job) => void (signal.aborted || (await eventOf(signal, 'abort')));
+const aborted = async ({ signal }: Job): Promise<void> => void (signal.aborted || (await eventOf(signal, 'abort')));
 const direct: Handle = (_, send) => send();
 
 forEachStore(world => {
