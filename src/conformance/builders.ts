@@ -12,7 +12,7 @@ import { storedOptionsOf } from '../core/job/stored-options.ts';
 // Builders with defaults for a store's inputs, so that a conformance test specifies only the fields that matter.
 
 /** The job definition that most facts (conformance tests) use. */
-export const sendMail = defineJob<unknown>()({ name: 'mail.send' });
+export const sendMail = defineJob<unknown>()({ name: 'mail.send', onInterrupt: 'hold' });
 /** A second job definition, with version 2. */
 export const buildReport = defineJob<unknown>()({ name: 'report.build', version: '2' });
 

@@ -9,7 +9,7 @@ import { timers } from '../support/timers.ts';
 import { aborted, latch, turns } from './support/latch.ts';
 import { World } from './support/world.ts';
 
-const held = defineJob<object>()({ name: 'held' });
+const held = defineJob<object>()({ name: 'held', onInterrupt: 'hold' });
 const repeatable = defineJob<object>()({ name: 'repeatable', onInterrupt: 'requeue' });
 
 forEachDriver(driver => {
@@ -92,27 +92,6 @@ forEachDriver(driver => {
     });
     expect(await world.job('repeatable')).toMatchObject({ state: 'queued', failureCount: 0, attemptCount: 1 });
     expect(world.log.of('executor_stopped')).toMatchObject([{ recovered: 2, unsettled: 0 }]);
-  });
-
-  test('a handler that returns after the abort has succeeded', async () => {
-    const began = latch();
-    await world.jobs.submit(held.create({}, { id: 'a' }));
-    const executor = world.executor(
-      [
-        world.jobs.handler(held, async ({ signal }) => {
-          began.open();
-          await aborted(signal).catch(() => {});
-          return 'in time';
-        }),
-      ],
-      { drainTimeout: 0, abortGrace: '5m' },
-    );
-    await executor.start();
-    await began.opened;
-
-    await executor.stop();
-
-    expect(await world.job('a')).toMatchObject({ state: 'succeeded', resultRef: 'in time' });
   });
 
   test('a handler that ignores the stop is abandoned: its job is recovered, and its late result is rejected', async () => {

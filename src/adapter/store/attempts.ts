@@ -1,3 +1,5 @@
+import { readExecutorMetadata } from '../sql/executors.ts';
+import { recoveryUnder } from '../../core/rules/executor-metadata.ts';
 import { resultIn } from '../../core/attempts/settlement.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
@@ -9,6 +11,7 @@ import type {
   ProgressAnswer,
   ProgressReport,
   RecoverAnswer,
+  JobStore,
   Recovery,
   ReleaseAnswer,
   SettleAnswer,
@@ -32,6 +35,8 @@ import { attemptKey, attemptRefKey, attemptRowKey, hashedKey } from '../sql/job-
 import type { Continuations } from './continuations.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { applyTransitions, isWritten, writtenRows, type Decision, type FailureJobs } from './transitions.ts';
+
+type RecoveredRef = Parameters<JobStore['recover']>[0][number];
 
 type AttemptTransition<A, R> = (job: JobRecord, attempt: A, now: Micros) => Transition<R>;
 
@@ -222,9 +227,18 @@ export class AttemptWriter {
       : withRefusedSkipped(attempts, some => this.#recover(some, how), this.#deps.logger);
   }
 
-  async #recover(attempts: readonly AttemptRef[], how: Recovery): Promise<RecoverAnswer[]> {
+  async #recover(attempts: readonly RecoveredRef[], how: Recovery): Promise<RecoverAnswer[]> {
+    const { session } = this.#deps;
+    const recoveries = new Map<string | undefined, ReturnType<typeof recoveryUnder>>();
+    for (const id of new Set(attempts.flatMap(({ executorId }) => executorId ?? []))) {
+      const [executor] = await session.read(readExecutorMetadata(session.tables, id));
+      recoveries.set(id, recoveryUnder(executor?.metadata, how));
+    }
+
     return inDistinctBatches(attempts, async once => {
-      const decisions = await this.#end(once, (job, _, now) => recover(job, how, now));
+      const decisions = await this.#end(once, (job, { executorId }, now) =>
+        recover(job, recoveries.get(executorId)?.(job) ?? how, now),
+      );
       // Notify all executors: no `room` notification announces the capacity that a dead process's jobs free.
       if (writtenRows(decisions).some(({ state }) => state === 'queued')) {
         this.#deps.hints.send({ kind: 'due' });

@@ -12,3 +12,9 @@ export interface StoredOptions {
 export function storedOptionsOf({ queue, priority, maxAttempts, onInterrupt }: StoredOptions): StoredOptions {
   return { queue, priority, maxAttempts, onInterrupt };
 }
+
+/**
+ * Marks a job definition that omits `onInterrupt`. Its jobs are stored with `'hold'`, like those of one that asks for
+ * it. Shared by ESM and CommonJS.
+ */
+export const holdsByDefault = Symbol.for('mikro-orm-jobs.definition.holdsByDefault');

@@ -48,7 +48,7 @@ export interface SubmissionOptions {
   readonly retry?: RetryPolicy | false;
   /** How long one attempt may run before its signal is aborted. @default the definition's, or no limit */
   readonly timeout?: Duration;
-  /** @default the definition's, or 'hold' */
+  /** `'hold'` requires that the definition has this option too. @default the definition's */
   readonly onInterrupt?: OnInterrupt;
   /** What is kept of the job after it succeeds. @default the definition's; with an `id`, at least the job */
   readonly keep?: Keep;
@@ -137,6 +137,7 @@ export interface SubmissionDefaults<Name extends string = string> extends Stored
   readonly name: Name;
   readonly version: string;
   readonly keep: Keep;
+  readonly holdsByDefault?: boolean;
   readonly hasSteps?: boolean;
   readonly hasSignals?: boolean;
   readonly subjectOf?: SubjectOf | undefined;
@@ -202,6 +203,13 @@ export function createSubmission<Name extends string>(
     trace: trace === undefined ? null : traceContextOf(trace),
   };
 
+  // The row couldn't tell this from the default, under which a job may run again.
+  if (options.onInterrupt === 'hold' && defaults.holdsByDefault && submission.maxAttempts > 1) {
+    throw new InvalidSubmissionError(
+      'onInterrupt',
+      "be set on the definition too, to either value, before a job can have 'hold'",
+    );
+  }
   if (after !== undefined) {
     refuseMergeableParents(after);
   }

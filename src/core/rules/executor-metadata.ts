@@ -1,4 +1,5 @@
 import type { ExecutorProblem, ExecutorSnapshot } from '../contracts/job-queries.ts';
+import type { Recovery } from '../contracts/job-store.ts';
 import { cancelJobOptionsOf, type CancelJobOptions } from '../job/cancel-job.ts';
 import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
 import {
@@ -35,6 +36,8 @@ export type ExecutorMetadata = {
   readonly cancelJobs?: readonly StoredFailureJob[];
   /** `of` is the position in `definitions` of the one with this `limit`. */
   readonly limits?: ReadonlyArray<Limit & { readonly of: number }>;
+  /** The positions in `definitions` of batch handlers without `onInterrupt`, whose interrupted jobs are requeued. */
+  readonly requeued?: readonly number[];
   /** The ids of the recurring jobs that its handlers declare. */
   readonly schedules?: readonly string[];
 };
@@ -120,6 +123,20 @@ export function handledDefinitions(metadataTexts: readonly unknown[]): Set<strin
   const keysIn = (metadata: unknown) => (metadata as ExecutorMetadata).definitions.map(definitionKeyText);
 
   return new Set(metadataTexts.flatMap(text => readStored(text, keysIn) ?? []));
+}
+
+/**
+ * How to recover a job of the executor with this metadata. A batch handler has no effects outside its transaction, but
+ * the process that stored the job didn't know its handler. Never throws.
+ */
+export function recoveryUnder(metadataText: unknown, how: Recovery): (job: DefinitionKey) => Recovery {
+  const keysIn = (metadata: unknown) => {
+    const { definitions, requeued = [] } = metadata as ExecutorMetadata;
+    return requeued.map(position => definitionKeyText(definitions[position]!));
+  };
+  const requeued = new Set(how.requeue === 'declared' ? readStored(metadataText, keysIn) : []);
+
+  return job => (requeued.has(definitionKeyText(job)) ? { ...how, requeue: 'always' } : how);
 }
 
 /** Reads the value of the row `cancelRows.declared`. Never throws. */

@@ -131,7 +131,11 @@ export async function recoverInterrupted(
   budget: AbortSignal,
 ): Promise<number> {
   try {
-    return await recoverAll(parts, interrupted, budget);
+    return await recoverAll(
+      parts,
+      interrupted.map(attempt => ({ ...attempt, executorId })),
+      budget,
+    );
   } catch (error) {
     parts.logger.error(
       { event: 'recover_failed', executorId, attempts: interrupted.length, error },

@@ -19,7 +19,12 @@ import { isFinished, type JobState } from '../../core/job/states.ts';
 import { isTooLate } from '../../core/job/expiry.ts';
 import { isRedone } from '../../core/job/steps.ts';
 import { whyNotEnded } from '../../core/rules/attempt-status.ts';
-import { cancelJobLookup, failureJobLookup, storedCancelJob } from '../../core/rules/executor-metadata.ts';
+import {
+  cancelJobLookup,
+  failureJobLookup,
+  recoveryUnder,
+  storedCancelJob,
+} from '../../core/rules/executor-metadata.ts';
 import { creationTimeOf } from '../../core/rules/insert-rules.ts';
 import {
   cancelsBegunJob,
@@ -169,7 +174,12 @@ export function recoverAttempt(
   now: Micros,
   clock: CreationClock,
 ): RecoverAnswer {
-  return endAttempt(database, ref, job => withFailureJob(database, job, recover(job, how, now), clock), now);
+  const decide = (job: StoredJob) => {
+    const recovery = recoveryUnder(database.executors.get(job.executorId!)?.metadata, how)(job);
+    return withFailureJob(database, job, recover(job, recovery, now), clock);
+  };
+
+  return endAttempt(database, ref, decide, now);
 }
 
 /**

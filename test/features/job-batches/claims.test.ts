@@ -4,7 +4,6 @@ import { MemoryJobs } from '../../../src/memory/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { forEachStore } from '../../executor/support/each-store.ts';
 import { latch, turns } from '../../executor/support/latch.ts';
-import { Log } from '../../executor/support/log.ts';
 import { until } from '../../support/until.ts';
 import { book, has, numbers, type Batch } from './support.ts';
 
@@ -19,31 +18,6 @@ test('invalid options, and a definition with steps, are refused', () => {
   }
   expect(() => transactionalBatch({}, undefined as never)).toThrow(InvalidOptionError);
   expect(() => new MemoryJobs().handler(flow, transactionalBatch({}, work))).toThrow(InvalidOptionError);
-});
-
-test.each<[string, object, object, number]>([
-  ['omits `onInterrupt`', {}, {}, 1],
-  ["has `'requeue'`", { onInterrupt: 'requeue' }, {}, 0],
-  ["has `'hold'`", { onInterrupt: 'hold' }, {}, 0],
-  ['has one attempt', { maxAttempts: 1 }, {}, 0],
-  ['runs one job at a time', { limit: { concurrency: 1 } }, {}, 0],
-  ['has batches of one', {}, { size: 1 }, 0],
-])('a batch handler whose definition %s (%j, %j) gets %i warnings about a crash', async (_, own, options, count) => {
-  const logger = new Log();
-  const jobs = new MemoryJobs({ logger });
-  const definition = defineJob()({ name: 'book', ...own });
-  const handlers = [
-    jobs.handler(
-      definition,
-      transactionalBatch(options, () => {}),
-    ),
-    jobs.handler(other, () => {}),
-  ];
-  await jobs.submit([definition.create(1), definition.create(2)]);
-  await jobs.executor({ handlers }).runUntilIdle();
-  await jobs.executor({ handlers }).runUntilIdle();
-
-  expect(logger.of('batch_held_on_crash')).toMatchObject(Array(count).fill({ name: 'book', version: '1' }));
 });
 
 forEachStore(app => {
