@@ -72,6 +72,7 @@ const ofMikroOrm = filesAt(
   'brokers/(dead-letters|replays)',
   'cli/(configuration|doctor|read-commands)',
   'conformance/mikro-orm',
+  'memory/transactions',
   'project/examples/domain-events',
 );
 

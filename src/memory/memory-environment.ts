@@ -3,10 +3,11 @@ import type { ExecutorEnvironment } from '../core/contracts/executor-environment
 import type { JobStore, SettleAnswer } from '../core/contracts/job-store.ts';
 import type { StepAttempt, StepEnvironment, StepMode } from '../core/contracts/step-environment.ts';
 import type { MemoryStepStore } from './memory-step-store.ts';
+import { MemoryTransaction } from './memory-transaction.ts';
 
 type Store = Pick<JobStore, 'settle' | 'status'> & { readonly steps: MemoryStepStore };
 
-/** Runs handlers without a database: they get no EntityManager and no transaction to roll back. */
+/** Runs handlers without a database: they get no EntityManager, and their transactions hold only staged jobs. */
 export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEnvironment<undefined> {
   readonly #store: Store;
 
@@ -18,30 +19,33 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
     return { connections: null };
   }
 
-  /** With a database, this throws inside an application's transaction. Here it never does, because there are none. */
+  /** With a database, this throws inside an application's transaction. Here it never does, because it needs no connection. */
   refuseTransaction(): void {}
 
   run<T>(work: (em: undefined) => Promise<T>): Promise<T> {
     return work(undefined);
   }
 
-  /** Runs `work`, then `settle`, which records the attempt's outcome. If either fails, nothing is rolled back. */
-  async transactional<T>(
+  /** Runs `work`, then `settle`, which records the attempt's outcome. If either fails, the staged jobs are dropped. */
+  transactional<T>(
     em: undefined,
     work: (em: undefined) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
   ): Promise<T> {
-    const result = await work(em);
     const store = {
       steps: this.#store.steps,
       settle: (settlements: readonly Settlement[]) => this.#settleAllOrNone(settlements),
     };
-    await settle(store, result);
 
-    return result;
+    return new MemoryTransaction().run(async () => {
+      const result = await work(em);
+      await settle(store, result);
+
+      return result;
+    });
   }
 
-  /** Without a rollback, the successes of a batch must not be written unless all of them can be. */
+  /** Settlements aren't rolled back, so the successes of a batch must not be written unless all of them can be. */
   async #settleAllOrNone(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
     const statuses = settlements.length > 1 ? await this.#store.status(settlements) : undefined;
 
@@ -58,11 +62,15 @@ export class MemoryEnvironment implements ExecutorEnvironment<undefined>, StepEn
 
         return step;
       },
-      transaction: async ({ work, checkpoint }) => {
-        const result = await work(undefined);
-        await checkpoint({ steps: this.#store.steps.inHandlerTransaction() }, result);
+      transaction: ({ work, checkpoint }) => {
+        const transaction = new MemoryTransaction();
 
-        return result;
+        return transaction.run(async () => {
+          const result = await work(undefined);
+          await checkpoint({ steps: this.#store.steps.inHandlerTransaction(transaction) }, result);
+
+          return result;
+        });
       },
       complete: (transactional, work) => transactional(() => work(undefined)),
     };

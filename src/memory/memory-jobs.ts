@@ -38,6 +38,8 @@ import { MemoryEnvironment } from './memory-environment.ts';
 import { polledJobsIn } from './memory-polled-jobs.ts';
 import { internalMemoryStores } from './memory-stores.ts';
 import { MemoryTestBench } from './memory-test-bench.ts';
+import { handlerTransaction } from './memory-transaction.ts';
+import { ormLevelOf } from './orm-transactions.ts';
 
 /** The options of `new MemoryJobs()`. */
 export interface MemoryJobsOptions {
@@ -70,11 +72,8 @@ export interface MemoryExecutorOptions extends Omit<ExecutorOptions, 'lease'> {
  * Jobs have the same states, retries, dependencies, concurrency limits and recurring schedules as with `Jobs`. Features
  * that need a database are missing:
  *
- * - No transactions and no `jobs.unitOfWork`: `stage(em, …)` accepts any `em` and enqueues the job immediately, even if
- *   your transaction is rolled back.
- * - No EntityManager: `job.em` is undefined.
- * - `job.transactional(work)` calls `work` and then completes the attempt. If either fails, nothing is rolled back. The
- *   same holds for steps: batch members that a step staged before it threw still run.
+ * - No inbox, outbox or `jobs.unitOfWork`.
+ * - No EntityManager: `job.em` is undefined. A failed `job.transactional()` or step rolls back only the jobs that it staged.
  *
  * ```ts
  * const jobs = new MemoryJobs();
@@ -175,13 +174,28 @@ export class MemoryJobs extends WithoutScope {
   }
 
   /**
-   * Enqueues a job immediately and ignores `em`, so that services that stage jobs can be tested with a mock
-   * EntityManager.
+   * Enqueues a job when the transaction commits: that of a real `em`, or else the surrounding `job.transactional()`, batch
+   * or transactional step. Without one, as with a mock EntityManager, it enqueues the job immediately.
+   *
+   * @throws TransactionEndedError if that transaction was rolled back
    */
   stage(em: unknown, submission: Submission): Promise<StageResult>;
   stage(em: unknown, submissions: readonly Submission[]): Promise<StageResult[]>;
-  stage(_em: unknown, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
-    return this.submit(...(given as [Submission]));
+  async stage(em: unknown, ...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
+    const transaction = handlerTransaction.get();
+    const level = ormLevelOf(em) ?? (transaction && { transaction, depth: 0 });
+    if (level === undefined) return this.submit(...(given as [Submission]));
+
+    return oneOrSeveral(given, this.#accepted, async submissions =>
+      this.#sharedKeys.check(
+        submissions,
+        await enqueueWithSuccessors(
+          this.#tracing.applied(submissions),
+          each => this.#jobs.stage(level, each, inserted => emitStaged(this.#executorHost.events, inserted)),
+          key => this.#jobs.listByKeyIn(level, key),
+        ),
+      ),
+    );
   }
 
   /**

@@ -28,6 +28,7 @@ import {
 import { signalNote } from '../core/rules/audit-note.ts';
 import { isOwner } from '../core/transitions/executor-transitions.ts';
 import type { MemoryStoreParts } from './memory-job-store.ts';
+import type { MemoryTransaction } from './memory-transaction.ts';
 import { wakeJob } from './operations/continuations.ts';
 import type { MemoryDatabase } from './tables/memory-database.ts';
 import type { StoredJob } from './tables/rows.ts';
@@ -40,17 +41,17 @@ export class MemoryStepStore implements StepStore {
   readonly #clock: CreationClock;
   readonly #isInHandlerTransaction: boolean;
 
-  constructor(parts: MemoryStoreParts, isInHandlerTransaction = false) {
-    this.batches = new MemoryBatchStore(parts.database);
+  constructor(parts: MemoryStoreParts, transaction?: MemoryTransaction) {
+    this.batches = new MemoryBatchStore(parts.database, transaction);
     this.#parts = parts;
     this.#database = parts.database;
     this.#clock = parts.creationClock;
-    this.#isInHandlerTransaction = isInHandlerTransaction;
+    this.#isInHandlerTransaction = transaction !== undefined;
   }
 
-  /** The store for transactional steps, where a cancel request refuses a checkpoint. Nothing is rolled back. */
-  inHandlerTransaction(): StepStore {
-    return new MemoryStepStore(this.#parts, true);
+  /** The store for transactional steps, where a cancel request refuses a checkpoint. */
+  inHandlerTransaction(transaction: MemoryTransaction): StepStore {
+    return new MemoryStepStore(this.#parts, transaction);
   }
 
   async history(key: JobKey, name?: string): Promise<StoredStep[]> {
@@ -201,19 +202,25 @@ function usageOf(steps: readonly StoredStep[]): StepUsage {
 
 class MemoryBatchStore implements BatchStore {
   readonly #database: MemoryDatabase;
+  readonly #transaction: MemoryTransaction | undefined;
 
-  constructor(database: MemoryDatabase) {
+  constructor(database: MemoryDatabase, transaction: MemoryTransaction | undefined) {
     this.#database = database;
+    this.#transaction = transaction;
   }
 
   async addMembers(scope: string, batchId: string, ids: readonly string[]): Promise<number> {
-    const { members } = this.#database;
-    return this.#database.atomically(() => ids.filter(id => members.add(batchId, { scope, id })).length);
+    const database = this.#database;
+    const add = () => ids.filter(id => database.members.add(batchId, { scope, id })).length;
+    if (this.#transaction === undefined) return database.atomically(add);
+
+    this.#transaction.add({ database, jobs: [], apply: () => database.atomically(add) });
+    return database.tentatively(add);
   }
 
   async findUnkept(scope: string, ids: readonly string[]): Promise<string | undefined> {
     return ids.find(id => {
-      const job = this.#database.jobs.get({ scope, id });
+      const job = this.#job(scope, id);
       return job === undefined || job.keep === 'nothing';
     });
   }
@@ -240,7 +247,7 @@ class MemoryBatchStore implements BatchStore {
   }
 
   async pendingJob(scope: string, id: string): Promise<PendingJob | null> {
-    const job = this.#database.jobs.get({ scope, id });
+    const job = this.#job(scope, id);
     if (job === undefined || endedMemberStates.includes(job.state)) {
       return null;
     }
@@ -253,5 +260,10 @@ class MemoryBatchStore implements BatchStore {
 
   async hasPendingMember(scope: string, batchId: string): Promise<boolean> {
     return this.#database.members.hasPending(scope, batchId);
+  }
+
+  #job(scope: string, id: string): StoredJob | undefined {
+    const staged = () => this.#transaction?.jobsIn(this.#database).find(job => job.scope === scope && job.id === id);
+    return this.#database.jobs.get({ scope, id }) ?? staged();
   }
 }

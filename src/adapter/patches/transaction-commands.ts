@@ -1,5 +1,5 @@
-// The only file that replaces a `commit`, `rollback` or savepoint method of MikroORM, Kysely or knex. Each method is wrapped
-// once, and the transaction's record says which of the wrapper's steps apply.
+// The adapter's only file that replaces a `commit`, `rollback` or savepoint method of MikroORM, Kysely or knex. Each method
+// is wrapped once, and the transaction's record says which of the wrapper's steps apply.
 import type { EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction, type KnexTransaction } from '../drivers/knex.ts';

@@ -65,6 +65,8 @@ export class MemoryDatabase {
   /** Attempt statistics, keyed by the start of their five-minute period and the executor id. */
   readonly statistics = new Table<PeriodCounts>(this.#journal);
   readonly audit = new AuditLog(this.#journal);
+  /** @internal The open transactions that have staged jobs. */
+  readonly transactions = new Set<{ jobsIn(database: MemoryDatabase): StoredJob[] }>();
   readonly hints: NotificationChannel;
   /**
    * Called after each `atomically()` with the awaiting jobs that it queued or cancelled, and the jobs that it merged
@@ -97,6 +99,11 @@ export class MemoryDatabase {
     }
     this.onResolved(resolved);
     return result;
+  }
+
+  /** @internal Runs `work` and undoes its writes, without notifying anyone. */
+  tentatively<T>(work: () => T): T {
+    return this.#journal.tentatively(work);
   }
 
   #freesCapacity({ state, queue, limitKey }: StoredJob, next: JobState | undefined): boolean {

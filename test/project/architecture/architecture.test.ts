@@ -257,7 +257,10 @@ test.each([
   ],
   ['replaces commit() or rollback()', /\.(commit|rollback) = /, 'patches/transaction-commands.ts'],
 ])('only one file %s', (_, pattern, expected) => {
-  expect([...tree].filter(([, text]) => pattern.test(text)).map(([file]) => file)).toEqual([`src/adapter/${expected}`]);
+  // `MemoryJobs` replaces `Jobs`, and may not import the adapter.
+  const files = [...tree].filter(([file, text]) => file !== 'src/memory/orm-transactions.ts' && pattern.test(text));
+
+  expect(files.map(([file]) => file)).toEqual([`src/adapter/${expected}`]);
 });
 
 test('every rule has a test case', () => {
