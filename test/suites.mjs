@@ -78,7 +78,7 @@ const ofMikroOrm = filesAt(
 
 /** Where the majors differ: connections, transactions, the binding of values, entities and migrations. */
 const ofMajor = [
-  ...containing(ofMikroOrm, /\b(mikroOrmMajor|siblingSavepointsOverlap)\b/),
+  ...containing(ofMikroOrm, /\bmikroOrmMajor\b/),
   ...without(filesAt('adapter/[^/]+'), withoutDatabase),
   ...filesAt(
     'adapter/staging/(accepted-transactions|payload-text|refused-transactions|time-zones|with-the-transaction)',
@@ -133,7 +133,7 @@ const onMysql = {
         // Its session setup, snapshots, error codes, size limit and planner differ.
         'mysql/(aborted-transactions|admin-timeout|claims|concurrent-staging|connections|old-snapshots|session-settings)',
         'mysql/(messages|skip-scans)',
-        'adapter/(comments|driver-scenario|query-log|store/queue-claims|tables/searched-schema)',
+        'adapter/(comments|driver-scenario|joined-contexts|nested-transactions|query-log|store/queue-claims|tables/searched-schema)',
         'brokers/(replay-locks|replays)',
         'cli/(dead-letters|doctor|read-commands)',
         'admin/(failure-causes|inbox|text-search)',

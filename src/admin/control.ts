@@ -23,7 +23,7 @@ import { whyWaiting, type WhyWaiting } from './monitoring/why-waiting.ts';
 import type { RunAgainResult } from '../core/contracts/copies.ts';
 import { emitStaged } from '../core/events/event-stream.ts';
 import { checkedCopyRequest, type RunAgainOptions } from './jobs/run-again.ts';
-import type { WithStores } from './with-stores.ts';
+import type { ControlStores, WithStores } from './with-stores.ts';
 import { workflowControlOf, type WorkflowControl } from './workflows.ts';
 
 /** The methods for single jobs of a scope. `jobs` itself has them for the scope `''`. */
@@ -143,16 +143,22 @@ export interface TransactionControl extends JobControl {
   readonly recurring: RecurringWrites;
 }
 
-export function controlOf(scope: string, withStores: WithStores, clock: Clock, poll: JobPoll): Control {
-  const control = jobControlOf(scope, withStores);
+export function controlOf(
+  scope: string,
+  withStores: WithStores,
+  clock: Clock,
+  poll: JobPoll,
+  ofSingleJobs: WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger'>> = withStores,
+): Control {
+  const control = jobControlOf(scope, ofSingleJobs);
   const inScope = (filter: Omit<JobFilter, 'scope'>) => {
     return { ...checkedFilter(filter, filterFieldsInScope), scope: control.scope };
   };
 
   return Object.freeze({
     ...control,
-    ...workflowControlOf(control, withStores),
-    recurring: recurringControlOf(control.scope, withStores, clock),
+    ...workflowControlOf(jobControlOf(scope, withStores), withStores),
+    recurring: recurringControlOf(control.scope, ofSingleJobs, clock),
     list: (filter: Omit<JobFilter, 'scope'> = {}, page: PageOptions = {}) => {
       return withStores('list()', async ({ jobs }) => listPage(jobs, inScope(filter), page));
     },

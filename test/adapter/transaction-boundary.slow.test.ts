@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { TransactionContext, type EventSubscriber } from '@mikro-orm/core';
+import { type EventSubscriber } from '@mikro-orm/core';
 import { defineJob, defineWorkflow, type JobOf } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Note } from '../executor/support/note.entity.ts';
 import { fail, ignore } from '../features/steps/flow.ts';
 import { forEachDatabase, type Em, type StepWorld } from '../features/steps/support.ts';
 import { isMysql, mikroOrmMajor, type Driver } from '../support/orm.ts';
-import { aMessage, gate } from '../unit-of-work/world.ts';
+import { aMessage } from '../unit-of-work/world.ts';
 
 /** `kit` is a job or step in the transaction of a test. */
 type Kind = 'job' | 'kit' | 'unit';
@@ -136,10 +136,6 @@ const protections: Record<string, Protection> = {
     expected: { notes: ['n', 'o'] },
     inUnit: { notes: ['n'] },
   },
-  'a context outside the transaction is logged': {
-    work: (_, { orm }) => TransactionContext.create(orm.em.fork({ useContext: true }), ignore),
-    expected: { notes: ['n'], logged: ['context_outside_transaction'] },
-  },
 };
 
 /** These run once, before the library's own subscriber. */
@@ -251,9 +247,8 @@ function onFinalFlush(em: Em, hook: () => void | Promise<void>): void {
 
 /** Leaves a nested transaction open, and returns the function that rolls it back. */
 async function openSavepoint(em: Em): Promise<() => Promise<void>> {
-  const [opened, released] = [gate(), gate()];
-  const ended = em.transactional(() => (opened.resolve(), released.promise.then(() => fail()))).catch(ignore);
-  await opened.promise;
+  const fork = em.fork();
+  await fork.begin({ ctx: em.getTransactionContext<unknown>() });
 
-  return () => (released.resolve(), ended);
+  return () => fork.rollback();
 }

@@ -8,7 +8,7 @@ import { charge, openShop, Payment } from './shop.ts';
 
 const shop = openShop();
 
-test.each(['Above', 'Below'])('@CreateRequestContext() on a transactional handler is reported (%s)', async name => {
+test.each(['Above', 'Below'])('@CreateRequestContext() on a transactional handler must flush (%s)', async name => {
   class Billing {
     readonly em = shop.orm.em;
 
@@ -24,8 +24,9 @@ test.each(['Above', 'Below'])('@CreateRequestContext() on a transactional handle
   const logger = new Log();
   const module = await shop.compile({ providers: [Billing] }, { logger });
 
-  await module.get(Jobs).submit(charge.create({ orderId: '1' }));
-  await testJobs(module.get(Jobs)).drain({ handlers: handlersOf(module) });
+  const { job } = await module.get(Jobs).submit(charge.create({ orderId: '1' }));
+  await testJobs(module.get(Jobs)).drain({ handlers: handlersOf(module), throwErrors: false });
 
-  expect(logger.of('context_outside_transaction')).toMatchObject([{ stack: expect.stringContaining('Billing') }]);
+  expect(await module.get(Jobs).get(job.id)).toMatchObject({ state: 'failed' });
+  expect(JSON.stringify(await module.get(Jobs).attempts(job.id))).toContain('unflushed changes to Payment');
 });

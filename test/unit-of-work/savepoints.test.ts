@@ -1,8 +1,7 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { TransactionPropagation, type TransactionOptions } from '@mikro-orm/core';
 import type { Jobs, Unit } from '../../src/index.ts';
-import { forEachDriver, isMysql } from '../support/orm.ts';
-import { siblingSavepointsOverlap } from '../support/sibling-savepoints.ts';
+import { forEachDriver } from '../support/orm.ts';
 import { forSeeds } from '../support/property.ts';
 import { fail, ignorePlanned, plainJob, useApplication } from './application.ts';
 import { aMessage, gate, Payment, stored, type Em } from './world.ts';
@@ -115,14 +114,11 @@ forEachDriver(driver => {
       });
     });
 
-    // On MySQL, the rollback itself fails.
-    if (siblingSavepointsOverlap && !isMysql(driver)) {
-      test("don't commit if a sibling's rollback has undone their savepoint", async () => {
-        const sibling = () => unit.em.transactional(inOrder([app.chargeFee, add('a')]));
+    test('are undone with the savepoint whose callback opens theirs through the outer EntityManager', async () => {
+      const inner = () => unit.em.transactional(inOrder([app.chargeFee, add('a')]));
 
-        expect(await consume(rolledBack(sibling))).toEqual(failure('SAVEPOINT_CONFLICT'));
-      });
-    }
+      expect(await consume(rolledBack(inner))).toEqual({ messages: '', jobs: '' });
+    });
 
     if (driver !== 'sqlite') {
       const requiresNew = { propagation: TransactionPropagation.REQUIRES_NEW };

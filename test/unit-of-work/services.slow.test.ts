@@ -156,6 +156,7 @@ forEachDriver(driver => {
         'has `@CreateRequestContext()` and throws',
         [() => app.decorated('CreateRequestContext', payAndFlush), fail],
         'failed x1 y0',
+        { unit: 'failed x0 y0', job: 'failed x0 y0', step: 'failed x0 y0' },
       ],
       ['calls `begin()` and `commit()`', [() => app.em.begin(), pay, () => app.em.commit()], paid, refused],
     );

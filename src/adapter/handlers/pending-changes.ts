@@ -68,6 +68,23 @@ export function isRemoved(em: EntityManager, entity: object): boolean {
   return unitOfWork.getRemoveStack().has(entity) || unitOfWork.getOrphanRemoveStack().has(entity);
 }
 
+/** Whether a flush would write the entity's own row or pivot rows, as opposed to new entities that it leads to. */
+export function hasOwnChanges(em: EntityManager, entity: object): boolean {
+  if (!isStored(entity)) {
+    return isNew(entity);
+  }
+
+  const { relations } = helper(entity).__meta;
+  const isPivotChanged = (each: EntityProperty) =>
+    each.kind === ReferenceKind.MANY_TO_MANY && isRelationChanged(entity, each);
+  return changedColumns(em, entity).length > 0 || relations.some(isPivotChanged);
+}
+
+export function manyToManyItemsOf(entity: object): object[] {
+  const relations = helper(entity).__meta.relations.filter(({ kind }) => kind === ReferenceKind.MANY_TO_MANY);
+  return relations.flatMap(relation => targetsOf(entity, relation));
+}
+
 export function isChanged(em: EntityManager, entity: object): boolean {
   const { relations, readonly } = helper(entity).__meta;
   if (!isStored(entity)) {

@@ -6,7 +6,12 @@ import { isKnexTransaction, type KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
 import { ormConnectionOf, type BeginOptions, type OrmConnection } from '../drivers/mikro-orm.ts';
 import { pendingCalls, serialize } from '../transactions/state/pending-calls.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from '../transactions/state/transaction-record.ts';
+import {
+  recordOf,
+  type Boundary,
+  type DriverTransaction,
+  type TransactionRecord,
+} from '../transactions/state/transaction-record.ts';
 
 type Method = 'savepoint' | 'releaseSavepoint' | 'rollbackToSavepoint' | 'commit' | 'rollback';
 type Send<T = unknown> = () => Promise<T>;
@@ -154,8 +159,28 @@ function sendRollbackToSavepoint(record: TransactionRecord, send: Send, name: st
 }
 
 function sendCommit(record: TransactionRecord, send: Send): Promise<unknown> {
-  const { aroundCommit } = record.shared;
-  return aroundCommit === undefined ? send() : aroundCommit(send);
+  const commit = () => record.shared.aroundCommit?.(send) ?? send();
+  return record.ownBoundary === undefined ? commit() : sendOwnCommit(record.ownBoundary, commit);
+}
+
+/** The ORM's subscribers can await a joined context, so it leaves after the last of them, and learns the result before the next. */
+async function sendOwnCommit(boundary: Boundary, commit: Send): Promise<unknown> {
+  const { transaction } = boundary.record;
+  try {
+    if (boundary.contexts !== undefined) await boundary.contexts.leave();
+    boundary.isCommitting = true;
+    const result = await commit();
+    if (isKnexTransaction(transaction)) await transaction.executionPromise;
+    boundary.end(true);
+
+    return result;
+  } catch (error) {
+    boundary.end(false);
+    if (!isKnexTransaction(transaction)) throw error;
+
+    // MikroORM 6 ignores what `commit()` returns, and awaits `executionPromise`.
+    return boundary.isCommitting ? undefined : transaction.rollback(error);
+  }
 }
 
 async function sendRollback(record: TransactionRecord, send: Send): Promise<unknown> {

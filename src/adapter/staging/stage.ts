@@ -23,6 +23,7 @@ import { enclosingTransaction, stagingTransaction } from '../transactions/state/
 import { recordCall, serialize, trackCall } from '../transactions/state/pending-calls.ts';
 import type { Effect, EffectsOf } from '../transactions/state/savepoint-log.ts';
 import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
+import { turnToCall } from '../transactions/state/savepoint-turns.ts';
 import type { CommitWatch } from './commit-watch.ts';
 import { insertInTurn } from './key-turns.ts';
 import { refuseMissingId } from '../transactions/state/missing-id.ts';
@@ -163,7 +164,7 @@ function savepointLogEntryOfMessage(id: string, isWritten: boolean): Effect {
   return { subject, key: subject, isWritten };
 }
 
-type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger'>>;
+export type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger'>>;
 
 /** The answers with which each operation reports a write. */
 const writingAnswers: Readonly<Record<string, readonly unknown[]>> = {
@@ -184,6 +185,21 @@ const writingAnswers: Readonly<Record<string, readonly unknown[]>> = {
  * and event listeners are notified after the outermost commit.
  */
 export function controlInTransaction(callers: CallerDeps, given: EntityManager, scope: string): TransactionControl {
+  const withStores = storesInTransaction(callers, given);
+  const control = jobControlOf(scope, withStores);
+  const all = recurringControlOf(control.scope, withStores, callers.parts.clock);
+  const upsert: typeof all.upsert = (id, options) => {
+    return callInTransaction(callers, given, async () => {
+      refuseMissingId(given, 'job', [Object(options?.job) as object]);
+      return all.upsert(id, options as never);
+    });
+  };
+  const recurring = Object.freeze({ upsert, remove: all.remove.bind(all) });
+
+  return Object.freeze({ ...control, recurring });
+}
+
+export function storesInTransaction(callers: CallerDeps, given: EntityManager): WithTransactionStores {
   const { em: own, parts, commits, events } = callers;
   const inTransaction: WithTransactionStores = async (operation, work) => {
     const em = stagingTransaction(given, own, {
@@ -205,20 +221,8 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
       answer => effectsOf(operation, answer),
     );
   };
-  const withStores: WithTransactionStores = (operation, work) => {
-    return callInTransaction(callers, given, () => inTransaction(operation, work));
-  };
-  const control = jobControlOf(scope, withStores);
-  const all = recurringControlOf(control.scope, withStores, parts.clock);
-  const upsert: typeof all.upsert = (id, options) => {
-    return callInTransaction(callers, given, async () => {
-      refuseMissingId(given, 'job', [Object(options?.job) as object]);
-      return all.upsert(id, options as never);
-    });
-  };
-  const recurring = Object.freeze({ upsert, remove: all.remove.bind(all) });
 
-  return Object.freeze({ ...control, recurring });
+  return (operation, work) => callInTransaction(callers, given, () => inTransaction(operation, work));
 }
 
 function effectsOf(operation: string, answer: unknown): Effect[] {
@@ -270,7 +274,9 @@ function queueCall<T>(
   const call = () => recordCall(transaction, work, effectsOf);
   const guarded = mayEndTransaction === undefined ? call : () => guardCall(transaction, mayEndTransaction, call);
 
-  return serialize(transaction, () => freeLostConnections(own, transaction)?.then(guarded) ?? guarded());
+  const queue = () => serialize(transaction, () => freeLostConnections(own, transaction)?.then(guarded) ?? guarded());
+
+  return turnToCall(recordOf(transaction))?.then(queue) ?? queue();
 }
 
 /**

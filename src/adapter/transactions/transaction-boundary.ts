@@ -2,9 +2,17 @@ import type { EntityManager, EventSubscriber, TransactionEventArgs, TransactionO
 import { TransactionRequiredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
-import { warnOfNewContext } from '../patches/warn-of-new-context.ts';
+import { interceptCommands } from '../patches/transaction-commands.ts';
 import { assertNoSavepointConflict, joinEarly, recordFinalWrites, recordOutcome } from './state/pending-calls.ts';
-import { recordOf, type DriverTransaction } from './state/transaction-record.ts';
+import { asOwnTransaction } from './nested-transactions.ts';
+import { exclusively, nestedEnded } from './state/savepoint-turns.ts';
+import {
+  recordOf,
+  type Boundary,
+  type DriverTransaction,
+  type JoinedContexts,
+  type TransactionRecord,
+} from './state/transaction-record.ts';
 import { acceptBatchCallbacks } from '../handlers/batch-callbacks.ts';
 
 /** What all transactions of jobs, or all units of work, have in common. */
@@ -61,22 +69,24 @@ export function guardedTransaction<Em extends EntityManager, T>(
   given: GuardedTransaction<Em, T>,
 ): Promise<T> {
   const { kind, logger } = given;
+  let boundary: Boundary | undefined;
 
   const inTransaction = async (em: Em) => {
     const guard = new TransactionGuard(em, kind);
+    boundary = guard;
     try {
       joinEarly(guard.transaction);
       await given.begin(em, guard);
-      warnOfNewContext(em, logger);
       acceptBatchCallbacks(em);
       // Hooks can block too, but those after the commit or rollback no longer hold the connection.
       if (blocksOtherQueries(em)) {
         void warnIfBlocking(logger, given.operation, given.logFields ?? {}, () =>
-          Promise.race([guard.ending(), ended.catch(() => {})]),
+          Promise.race([guard.aboutToEnd(), ended.catch(() => {})]),
         );
       }
 
       const result = await given.work();
+      if (guard.record.running !== undefined) await nestedEnded(guard.record);
       guard.check();
       // The commit checks this too, but in the testing kit the transaction is a savepoint of one that never commits.
       await assertNoSavepointConflict(guard.transaction);
@@ -95,9 +105,15 @@ export function guardedTransaction<Em extends EntityManager, T>(
   };
 
   // The testing kit's savepoint stands for a transaction, whose rollback also drops the pending changes of `job.em`.
-  const options = { ...given.options, flushBeforeNestedTransaction: false };
+  const options = asOwnTransaction({ ...given.options, flushBeforeNestedTransaction: false });
   // MikroORM begins, calls back, flushes and commits. It also modifies its options.
   const ended: Promise<T> = from.transactional(em => inTransaction(em as Em), options);
+  // The driver's commit has told the boundary, unless it never began, or the transaction is the testing kit's savepoint.
+  ended.then(
+    () => boundary?.end(true),
+    () => boundary?.end(false),
+  );
+
   return ended;
 }
 
@@ -108,8 +124,12 @@ interface Outcome {
 }
 
 /** Lets only the library end the transaction, and lets it commit only after the outcome. Savepoints are ignored. */
-class TransactionGuard implements Guard, EventSubscriber {
+class TransactionGuard implements Guard, Boundary, EventSubscriber {
   readonly transaction: DriverTransaction;
+  readonly record: TransactionRecord;
+  contexts: JoinedContexts | undefined;
+  isCommitting = false;
+  ending: Boundary['ending'];
   readonly #em: EntityManager;
   readonly #kind: TransactionKind;
   #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
@@ -123,6 +143,9 @@ class TransactionGuard implements Guard, EventSubscriber {
     }
 
     this.transaction = em.getTransactionContext<DriverTransaction>()!;
+    this.record = recordOf(this.transaction);
+    this.record.ownBoundary = this;
+    interceptCommands(this.record);
     this.#em = em;
     this.#kind = kind;
     // No need to unsubscribe: a transaction's EntityManager has its own event manager, which is discarded with it.
@@ -131,6 +154,11 @@ class TransactionGuard implements Guard, EventSubscriber {
 
   fail(cause: unknown): void {
     this.#failure ??= { cause };
+  }
+
+  end(isCommitted: boolean): void {
+    this.ending ??= isCommitted ? 'committed' : 'rolledBack';
+    this.contexts?.end();
   }
 
   check(): void {
@@ -143,7 +171,7 @@ class TransactionGuard implements Guard, EventSubscriber {
   }
 
   /** Resolves just before the COMMIT or ROLLBACK, unless MikroORM emits no event for it. */
-  ending(): Promise<void> {
+  aboutToEnd(): Promise<void> {
     return new Promise(resolve => (this.#onEnding = resolve));
   }
 
@@ -191,7 +219,7 @@ class TransactionGuard implements Guard, EventSubscriber {
     if (em !== this.#em) return;
     if (this.#phase === 'callback') {
       // The rollback's first subscriber has marked it as closed.
-      recordOf(this.transaction).isClosed = false;
+      this.record.isClosed = false;
       this.#refuse('em.rollback()');
     }
     this.#onEnding?.();
@@ -205,7 +233,8 @@ class TransactionGuard implements Guard, EventSubscriber {
     this.#phase = 'outcome';
     this.check();
     await this.#outcome!.prepare();
-    await recordOutcome(this.transaction, this.#kind.outcomeName, this.#outcome!.write);
+    const write = () => recordOutcome(this.transaction, this.#kind.outcomeName, this.#outcome!.write);
+    await (this.contexts === undefined ? write() : exclusively(this.record, write));
     this.#phase = 'commit';
   }
 

@@ -7,7 +7,7 @@
 // The library sees each end of a transaction at three depths, as here for a commit:
 //
 //   em.commit(), or the end of em.transactional() or em.flush(); MikroORM has flushed by then
-//   └ connection.commit()               `aroundCommit`, with MikroORM 7
+//   └ connection.commit()               `afterInnerWork`, and with MikroORM 7 `aroundCommit`
 //     ├ event beforeTransactionCommit   `beforeCommit`
 //     ├ the driver sends COMMIT         `patches/transaction-commands.ts`, which appends PostgreSQL's NOTIFY
 //     └ event afterTransactionCommit    `afterCommit`
@@ -16,8 +16,14 @@
 // caught a statement's error, the job is rolled back with the other rows, and it is up to the driver to report that.
 //
 // A transaction that the library opens for a job, step or unit of work goes through all of this too, and
-// `transactions/transaction-boundary.ts` adds its outcome.
-import { DriverException, type EntityManager, type EventSubscriber, type TransactionEventArgs } from '@mikro-orm/core';
+// `transactions/transaction-boundary.ts` adds its outcome. `nested-transactions.ts` has what happens around each callback.
+import {
+  DriverException,
+  type EntityManager,
+  type EventSubscriber,
+  type FlushEventArgs,
+  type TransactionEventArgs,
+} from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction } from '../drivers/knex.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
@@ -26,15 +32,14 @@ import { beginGuarded } from '../patches/guard-transactions.ts';
 import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-rollback.ts';
 import { interceptCommands, wrapConnection } from '../patches/transaction-commands.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
-import { assertNotAbortedInKysely } from './state/open-transaction.ts';
-import {
-  assertNestedEnded,
-  assertNoSavepointConflict,
-  pendingCalls,
-  startSavepointLog,
-  throwUnhandled,
-} from './state/pending-calls.ts';
+import { assertNotAbortedInKysely, joinedContexts } from './state/open-transaction.ts';
+import { assertNoSavepointConflict, pendingCalls, startSavepointLog, throwUnhandled } from './state/pending-calls.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './state/transaction-record.ts';
+import { flushBegins } from './state/running-flushes.ts';
+import { innerTurnEnded, savepointsEnded, turnToWrite } from './state/savepoint-turns.ts';
+import { observeNestedTransactions } from './nested-transactions.ts';
+import { hasUnflushed } from '../handlers/pending-changes.ts';
+import { refuseRolledBackChanges } from '../handlers/rolled-back-changes.ts';
 import { runningSeriesOf } from './flush-series.ts';
 
 /** The transaction in which an EntityManager is opening a savepoint. */
@@ -48,8 +53,10 @@ export function observeTransactions(em: EntityManager, { mayEndTransaction }: Sq
   wrapConnection(em, {
     // MySQL autocommits after a deadlock. The guard then refuses every statement, COMMIT included, until the rollback.
     ...(mayEndTransaction && { begin: (options, send) => beginGuarded(options, send, mayEndTransaction) }),
-    ...(isMikroOrm7 && { commit, rollback: aroundRollback }),
+    commit: (record, send) => afterInnerWork(record, () => (isMikroOrm7 ? commit(record, send) : send())),
+    ...(isMikroOrm7 && { rollback: aroundRollback }),
   });
+  observeNestedTransactions(em);
 
   // Forks share the ORM's event manager, and transactions copy it. A fork with a fresh one reads the option.
   subscribe(em);
@@ -71,7 +78,15 @@ export function subscribe(em: EntityManager): void {
  * and rollback wait for pending calls (`watchSavepoint`), and the checks are left to the outermost commit.
  */
 class TransactionSubscriber implements EventSubscriber {
-  beforeTransactionStart(event: TransactionEventArgs): void {
+  beforeFlush({ em }: FlushEventArgs): Promise<void> | void {
+    return beforeFlush(em);
+  }
+
+  onFlush({ uow }: FlushEventArgs): void {
+    refuseRolledBackChanges(uow);
+  }
+
+  beforeTransactionStart(event: TransactionEventArgs): Promise<void> | void {
     return event.transaction ? beforeSavepoint(event.em, recordIn(event)) : beforeBegin(event.em);
   }
 
@@ -105,9 +120,18 @@ function recordIn({ transaction }: TransactionEventArgs): TransactionRecord {
   return recordOf(transaction as DriverTransaction);
 }
 
+/** A flush beside another branch's savepoint would take the changes of shared entities that may yet be rolled back. */
+function beforeFlush(em: EntityManager): Promise<void> | void {
+  flushBegins(em);
+  const transaction = em.getTransactionContext<DriverTransaction>();
+  const record = transaction && recordOf(transaction);
+  if (record?.shared.turns.length && hasUnflushed(em)) return turnToWrite(record);
+}
+
 /** In a job handler, notes the orphan removals that the transaction inherits, so that `job.em` won't repeat them. */
-function beforeBegin(em: EntityManager): void {
+function beforeBegin(em: EntityManager): Promise<void> | void {
   followHandlerOrphans(em);
+  return joinedContexts.get(em)?.beforeBegin();
 }
 
 /** Keeps statements from escaping a later rollback, which MikroORM 6's `sqlite3` driver would allow. */
@@ -125,16 +149,31 @@ function beforeSavepoint(em: EntityManager, parent: TransactionRecord): void {
 /** Links the savepoint to its parent, and makes it refuse writes after its rollback, which the parent would commit. */
 async function afterSavepoint(em: EntityManager, savepoint: TransactionRecord): Promise<void> {
   savepoint.parent = parents.get(em);
-  if (savepoint.parent !== undefined) (savepoint.parent.nested ??= new Map()).set(savepoint, em);
   interceptCommands(savepoint);
   await refuseAfterRollback(savepoint);
 }
 
-/** Waits for calls that weren't awaited. An unhandled rejection or a running nested transaction fails the release. */
+/** Lets the savepoints end that began after the callback, or without one, and would be committed in part. */
+function afterInnerWork(record: TransactionRecord, commit: () => Promise<void>): Promise<void> {
+  const { turn } = record;
+  if (!record.isOpen || (turn === undefined && !record.running?.size)) {
+    return commit();
+  }
+
+  return Promise.resolve(savepointsEnded(record)).then(async () => {
+    if (turn !== undefined) {
+      await innerTurnEnded(record);
+      turn.phase = 'released';
+      record.boundary?.contexts?.update();
+    }
+    return commit();
+  });
+}
+
+/** Waits for calls that weren't awaited. An unhandled rejection fails the release. */
 async function beforeRelease(savepoint: TransactionRecord): Promise<void> {
   await pendingCalls(savepoint.transaction);
   await throwUnhandled(savepoint.transaction);
-  assertNestedEnded(savepoint);
 }
 
 /** A release commits nothing, so events and notifications stay in the record until the outermost commit. */
@@ -168,7 +207,6 @@ async function aroundCommit(record: TransactionRecord, commit: () => Promise<voi
   } catch (error) {
     throw unconverted(error);
   }
-  record.parent?.nested?.delete(record);
 }
 
 /** MikroORM 7.3 copies any error of a COMMIT into a `DriverException`, even the library's refusal to send it. */
@@ -202,14 +240,10 @@ async function beforeCommit(em: EntityManager, record: TransactionRecord): Promi
   if (shared.lastCall !== undefined) await pendingCalls(transaction);
 
   // 4. Throw the error of a call that failed and that nobody awaited or caught, so that no row commits without its job.
-  if (shared.trackedCalls !== undefined) await throwUnhandled(transaction);
+  if (record.trackedCalls !== undefined) await throwUnhandled(transaction);
 
-  // 5. Throw if a savepoint's rollback has undone a call made outside it, as in another branch of a `Promise.all()`, or
-  //    has left a call made inside it in place.
-  if (shared.savepointLog !== undefined) await assertNoSavepointConflict(transaction);
-
-  // 6. Throw if a nested transaction is still running, as the later branches of a failed `Promise.all()` are.
-  assertNestedEnded(record);
+  // 5. Throw if a savepoint's rollback has undone a write made outside it, as in another branch of a `Promise.all()`.
+  if (shared.savepointLog !== undefined || shared.hasLostWrite) await assertNoSavepointConflict(transaction);
 
   if (record.isOpen) record.commitState = 'checked';
 }
@@ -238,13 +272,9 @@ async function afterCommit(em: EntityManager, record: TransactionRecord): Promis
 }
 
 /** Tells `aroundCommit` that the rollback was asked for. MikroORM emits no event if Kysely has rolled back already. */
-async function aroundRollback(record: TransactionRecord, rollBack: () => Promise<void>): Promise<void> {
+function aroundRollback(record: TransactionRecord, rollBack: () => Promise<void>): Promise<void> {
   record.isRollbackRequested = true;
-  try {
-    await rollBack();
-  } finally {
-    record.parent?.nested?.delete(record);
-  }
+  return rollBack();
 }
 
 /** For transactions and savepoints. A statement sent after the rollback would autocommit, or join another transaction. */

@@ -246,6 +246,7 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
     }
     switch (error.code) {
       case 'PERMANENT':
+      case 'SAVEPOINT_CONFLICT':
       case 'STEP_FAILED':
         return { kind: 'permanent' };
       case 'STEP':

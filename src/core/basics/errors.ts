@@ -103,18 +103,15 @@ export class TransactionControlError extends JobsError {
 }
 
 /**
- * A transaction can't commit, because a nested transaction was rolled back while other work ran in parallel with it. The
- * rollback undid a job, a message or an `in(em)` call of that work, or failed to undo one of its own. Also thrown if a
- * nested transaction is still running at the commit, which would store only a part of it.
+ * A transaction can't commit, because a nested transaction is still running after a wait of 10 s, or because the rollback
+ * of a savepoint has undone a write of a parallel branch. A job that gets it fails permanently.
  */
 export class SavepointConflictError extends JobsError {
   readonly code = 'SAVEPOINT_CONFLICT';
 
-  constructor(subject: string, fate: 'undone' | 'kept' | 'running') {
-    const rollback = 'the rollback of a nested transaction (savepoint)';
+  constructor(subject: string, fate: 'undone' | 'running') {
     const causes = {
-      undone: `${rollback} also undid ${subject}, written in parallel with it`,
-      kept: `${rollback} did not undo ${subject}, because another nested transaction ran in parallel`,
+      undone: `the rollback of a nested transaction (savepoint) also undid ${subject}, written in parallel with it`,
       running: `${subject} is still running, as after a caught error of \`Promise.all()\``,
     };
     super(

@@ -157,7 +157,7 @@ forEachDriver(driver => {
       await expect(insertOrder(inner, 'late')).rejects.toMatchObject({ code: 'TRANSACTION_ENDED' });
     });
 
-    describe.each(['rollback', 'commit'])('after the outer %s', end => {
+    describe('after the outer rollback', () => {
       test.each([
         ['writes', insertOrders],
         ['throws', () => Promise.reject(new Error('late'))],
@@ -173,9 +173,9 @@ forEachDriver(driver => {
             await resume(em);
           });
           await begun.promise;
-          if (end === 'rollback') await decline(outer);
+          await decline(outer);
         });
-        await (end === 'rollback' ? expect(first).rejects.toThrow('declined') : first);
+        await expect(first).rejects.toThrow('declined');
 
         await host.orm.em.fork().transactional(outer =>
           outer.transactional(async em => {

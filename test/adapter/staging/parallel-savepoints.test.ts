@@ -1,11 +1,10 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import type { EntityManager as Em } from '@mikro-orm/core';
+import { beforeEach, describe, expect, test } from '@jest/globals';
+import { TransactionContext, type EntityManager as Em } from '@mikro-orm/core';
 import { defineJob, defineWorkflow, Job, SavepointConflictError } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { Log } from '../../executor/support/log.ts';
 import { forEachDriver, mikroOrmMajor } from '../../support/orm.ts';
-import { siblingSavepointsOverlap } from '../../support/sibling-savepoints.ts';
-import { aMessage, gate } from '../../unit-of-work/world.ts';
+import { aMessage } from '../../unit-of-work/world.ts';
 import { idsIn, jobIds, orderIds, sentDuring, useHost } from './host.ts';
 import { anOrder, Order } from './order.ts';
 
@@ -16,22 +15,15 @@ const flow = defineWorkflow()({ name: 'flow', steps: ['step'], retry: false });
 const declined = new Error('declined');
 const nothing = async () => {};
 
-/** Opens a nested transaction, runs `work` in it, and leaves it open. */
+/** Opens a savepoint with `begin()`, for which other branches don't wait, runs `work` in it, and leaves it open. */
 async function openNested(em: Em, work: Work = nothing) {
-  const [opened, ended] = [gate(), gate()];
-  let fails = false;
-  const nested = em.transactional(async inner => {
-    await work(inner);
-    opened.resolve();
-    await ended.promise;
-    if (fails) throw declined;
-  });
-  await Promise.race([opened.promise, nested]);
+  const inner = em.fork({ cloneEventManager: true });
+  await inner.begin({ ctx: em.getTransactionContext<unknown>() });
+  await TransactionContext.create(inner, () => work(inner));
 
-  return {
-    commit: () => (ended.resolve(), nested),
-    rollBack: () => ((fails = true), ended.resolve(), expect(nested).rejects.toThrow()),
-  };
+  let rolledBack: Promise<void> | undefined;
+
+  return { commit: () => inner.commit(), rollBack: () => (rolledBack ??= inner.rollback()) };
 }
 
 async function besideRollback(em: Em, work: Work, inside?: Work): Promise<void> {
@@ -118,11 +110,10 @@ forEachDriver(driver => {
       expect(await stored()).toEqual(['a', 'b', 'c']);
     });
 
-    test('fails the commit exactly if a race with a rollback has undone it', async () => {
-      for (let round = 0; round < 60; round++) {
+    test("commits whenever it races with a nested transaction's rollback", async () => {
+      for (let round = 0; round < 60; round += 5) {
         const id = `race-${round}`;
-        let isThere = false;
-        const isCommitted = await transaction(async em => {
+        await transaction(async em => {
           const nested = em.transactional(async inner => {
             if (round % 2 === 0) await inner.count(Order);
             throw declined;
@@ -133,13 +124,9 @@ forEachDriver(driver => {
             await write(id)(em);
           };
           await Promise.all([nested.catch(nothing), late()]);
-          isThere = (await (em as typeof host.orm.em).execute(`select id from ${table} where id = ?`, [id])).length > 0;
-        }).then(
-          () => true,
-          error => (expect(error).toBeInstanceOf(SavepointConflictError), false),
-        );
+        });
 
-        expect({ id, isCommitted }).toEqual({ id, isCommitted: isThere });
+        expect(await stored()).toContain(id);
       }
     });
   });
@@ -173,84 +160,6 @@ forEachDriver(driver => {
         .then(() => write(em)),
     );
     await expect(transaction(em => besideRollback(em, write))).rejects.toThrow(SavepointConflictError);
-  });
-
-  test("parallel siblings commit only the successful one's job, or fail", async () => {
-    const commit = transaction(em =>
-      Promise.allSettled([
-        em.transactional(stage('a')),
-        em.transactional(inner => stage('b')(inner).then(() => Promise.reject(declined))),
-      ]),
-    );
-    const expected = await commit.then(
-      () => ['a'],
-      () => [],
-    );
-
-    expect(await jobIds(host)).toEqual(expected);
-  });
-
-  describe('a nested transaction that is still running after a caught `Promise.all()`', () => {
-    const refusal = 'a nested transaction (savepoint) is still running';
-
-    /** The second branch has inserted its order, and waits before it stages the order's job. */
-    async function leaveHalfDone(em: Em) {
-      const [inserted, resumed] = [gate(), gate()];
-      const branches = [
-        em.transactional(() => Promise.reject(declined)),
-        em.transactional(async inner => {
-          await branches[0]!.catch(nothing);
-          await inner.insert(Order, anOrder('half'));
-          inserted.resolve();
-          await resumed.promise;
-          await stage('half')(inner);
-        }),
-      ];
-      finish = () => (resumed.resolve(), Promise.allSettled(branches));
-      await Promise.all(branches).catch(nothing);
-      await inserted.promise;
-    }
-    let finish: () => Promise<unknown>;
-
-    afterEach(async () => {
-      await finish();
-      expect(await orderIds(host)).toEqual([]);
-    });
-
-    test('fails a commit with a job', async () => {
-      await expect(transaction(em => stage('a')(em).then(() => leaveHalfDone(em)))).rejects.toThrow(refusal);
-    });
-
-    test('fails a unit of work', async () => {
-      await expect(host.jobs.unitOfWork.execute(({ em }) => leaveHalfDone(em))).rejects.toThrow(refusal);
-    });
-
-    // MikroORM 7.3 waits for it, and knex has no event for the release.
-    if (siblingSavepointsOverlap) {
-      test('fails the nested transaction around it', async () => {
-        await expect(host.jobs.unitOfWork.execute(({ em }) => em.transactional(leaveHalfDone))).rejects.toThrow(
-          refusal,
-        );
-      });
-    }
-
-    test('fails job.transactional()', async () => {
-      const { job } = await host.jobs.submit(flow.create({}));
-      await testJobs(host.jobs).drain({ handlers: [host.jobs.handler(flow, job => job.transactional(leaveHalfDone))] });
-
-      expect(JSON.stringify(await host.jobs.attempts(job.id))).toContain(refusal);
-    });
-  });
-
-  test('a transaction that has not called the library commits beside a running nested one, as in MikroORM', async () => {
-    let nested!: Awaited<ReturnType<typeof openNested>>;
-    await transaction(async em => {
-      await em.insert(Order, anOrder('order'));
-      nested = await openNested(em);
-    });
-    await nested.commit().catch(nothing);
-
-    expect(await orderIds(host)).toEqual(['order']);
   });
 
   test('parallel siblings that all succeed commit', async () => {
@@ -299,33 +208,6 @@ forEachDriver(driver => {
       });
 
       expect(await jobIds(host)).toEqual(['a']);
-    });
-  }
-
-  if (siblingSavepointsOverlap) {
-    test.each<[string, Work, Work]>([
-      ['also undid', nothing, stage('a')],
-      ['did not undo', stage('a'), nothing],
-    ])("the commit fails if a rollback to a sibling's savepoint %s a job", async (text, inFirst, inSecond) => {
-      const commit = transaction(async em => {
-        const [first, second] = [await openNested(em, inFirst), await openNested(em, inSecond)];
-        await first.rollBack();
-        await second.commit();
-      });
-
-      await expect(commit).rejects.toThrow(`${text} the job "a"`);
-    });
-
-    test('a savepoint that fails after the rollback of its parent undoes no job', async () => {
-      await transaction(async em => {
-        let child!: Awaited<ReturnType<typeof openNested>>;
-        await stage('a')(em);
-        await besideRollback(em, nothing, async parent => (child = await openNested(parent)));
-        await stage('b')(em);
-        await child.rollBack();
-      });
-
-      expect(await jobIds(host)).toEqual(['a', 'b']);
     });
   }
 

@@ -110,15 +110,14 @@ application('schemas and a second connection', 'PostgreSQL', {}, () => {
     { middleware: ({ em }, next) => RequestContext.create(em, next, { schema: 'acme' }) },
     committing,
   );
-
-  void test('@CreateRequestContext() in steps is reported', async () => {
-    const { warnings } = await app.run(
-      { write: (bank, name) => bank.inNewContext(() => bank.credit(name)) },
-      'executor',
-    );
-
-    assert.deepEqual(warnings, ['unflushed_work', 'context_outside_transaction']);
-  });
+  leaves(
+    '@CreateRequestContext() in steps',
+    credited,
+    {
+      write: (bank, name) => bank.inNewContext(() => bank.credit(name).then(() => bank.em.flush())),
+    },
+    committing,
+  );
 });
 
 // `forkOptions: { useContext: false }` has the same effect, but @mikro-orm/nestjs 6 ignores that option.

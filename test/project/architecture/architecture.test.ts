@@ -255,7 +255,11 @@ test.each([
     /Weak(Map|Set)<\w*Transaction(Record)?\b/,
     'transactions/state/transaction-record.ts',
   ],
-  ['replaces commit() or rollback()', /\.(commit|rollback) = /, 'patches/transaction-commands.ts'],
+  [
+    "replaces a transaction's commit() or rollback()",
+    /(?<!nitOfWork|nitOfWork\.prototype)\.(commit|rollback) = /,
+    'patches/transaction-commands.ts',
+  ],
 ])('only one file %s', (_, pattern, expected) => {
   // `MemoryJobs` replaces `Jobs`, and may not import the adapter.
   const files = [...tree].filter(([file, text]) => file !== 'src/memory/orm-transactions.ts' && pattern.test(text));

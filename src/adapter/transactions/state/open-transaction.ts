@@ -8,7 +8,19 @@ import {
 } from '../../../core/basics/errors.ts';
 import type { KyselyTransaction } from '../../drivers/kysely.ts';
 import type { SqliteState } from '../../drivers/sqlite.ts';
-import { recordOf, type DriverTransaction } from './transaction-record.ts';
+import { flushesOfCaller } from './running-flushes.ts';
+import { recordOf, type DriverTransaction, type JoinedContext } from './transaction-record.ts';
+
+/** By the EntityManager that `@CreateRequestContext()` has created in a transaction of a job, step or unit of work. */
+export const joinedContexts = new WeakMap<EntityManager, JoinedContext>();
+
+/** The calling code's context, if it still shares a transaction of this ORM. */
+export function joinedContextOf(own: EntityManager): JoinedContext | undefined {
+  const em = TransactionContext.getEntityManager(own.name);
+  const context = em?.getDriver() === own.getDriver() ? joinedContexts.get(em) : undefined;
+
+  return context?.isAlone ? undefined : context;
+}
 
 /**
  * Whether this EntityManager has an open transaction. `isInTransaction()` is unreliable: the EntityManager created by
@@ -99,7 +111,8 @@ export function callersEntityManager(
   }
 
   const ambient = ambientOf(em, own);
-  if (ambient !== undefined && ambient !== em) {
+  // A joined context may use the EntityManager that it was passed, or a transaction of its own.
+  if (ambient !== undefined && ambient !== em && !joinedContexts.has(ambient)) {
     throw new EntityManagerMismatchError(
       `${operation} was given an EntityManager from outside the open transaction. Pass the one that ` +
         `\`transactional()\` passes to its callback: \`${call}\`.`,
@@ -134,9 +147,10 @@ export function isInAmbientTransaction(em: EntityManager): boolean {
   return isWithinOpenTransaction(current) && current.getDriver() === em.getDriver();
 }
 
-/** @throws AmbientTransactionError before any SQL */
+/** Also refuses the hooks of a flush that has a transaction. @throws AmbientTransactionError before any SQL */
 export function assertNoAmbientTransaction(em: EntityManager, operation: string, advice: string): void {
-  if (isInAmbientTransaction(em)) {
+  const isInFlush = (flushed: EntityManager) => flushed.getDriver() === em.getDriver() && hasOpenTransaction(flushed);
+  if (isInAmbientTransaction(em) || flushesOfCaller().some(isInFlush)) {
     throw new AmbientTransactionError(operation, advice);
   }
 }

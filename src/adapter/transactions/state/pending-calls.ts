@@ -39,16 +39,21 @@ export function trackRejection<T>(
 ): { readonly promise: Promise<T>; readonly holdCommit: () => void } {
   const promise = new TrackedPromise<T>(resolve => resolve(call));
   const record = recordOf(transaction);
-  const { shared } = record;
   const settled = promise.recordRejection(record);
-  shared.trackedCalls ??= Promise.resolve();
+  holdEnd(record, undefined);
 
-  return { promise, holdCommit: () => void (shared.trackedCalls = shared.trackedCalls!.then(() => settled)) };
+  return { promise, holdCommit: () => holdEnd(record, settled) };
+}
+
+/** A savepoint doesn't wait for the calls of other branches, because those wait for it. */
+function holdEnd(record: TransactionRecord, settled: Promise<unknown> | undefined): void {
+  record.trackedCalls = record.trackedCalls?.then(() => settled) ?? Promise.resolve(settled);
+  if (record.parent !== undefined) holdEnd(record.parent, settled);
 }
 
 /** Resolves when the calls that `trackCall` has tied to the transaction so far have settled. */
 export function trackedCalls(transaction: DriverTransaction): Promise<unknown> | undefined {
-  return recordOf(transaction).shared.trackedCalls;
+  return recordOf(transaction).trackedCalls;
 }
 
 /**
@@ -59,11 +64,11 @@ export function trackedCalls(transaction: DriverTransaction): Promise<unknown> |
 export async function throwUnhandled(transaction: DriverTransaction): Promise<void> {
   const record = recordOf(transaction);
   const { shared } = record;
-  if (shared.trackedCalls === undefined) {
+  if (record.trackedCalls === undefined) {
     return;
   }
 
-  await shared.trackedCalls;
+  await record.trackedCalls;
   if (shared.rejections.length > 0) {
     // Let the rejection propagate through chained `then` and `finally` calls.
     await nextTurn();
@@ -149,32 +154,20 @@ export function recordOutcome(
 /** @throws SavepointConflictError if the transaction would commit without a call's write, or with a rolled-back one */
 export function assertNoSavepointConflict(transaction: DriverTransaction): Promise<void> | undefined {
   const record = recordOf(transaction);
-  const log = record.shared.savepointLog;
+  const { savepointLog: log, hasLostWrite, isJoined } = record.shared;
+  if (hasLostWrite && isJoined) {
+    return Promise.reject(new SavepointConflictError('a write', 'undone'));
+  }
 
   // Queued, because a rollback may be in flight.
   return log && serialize(transaction, () => log.assertNoConflict(record));
 }
 
-/** Applies `assertNestedEnded` to a transaction of the library's own from its beginning, and not from its first write. */
+/** Applies the checks of a commit to a transaction of the library's own from its beginning, and not from its first write. */
 export function joinEarly(transaction: DriverTransaction): void {
   const record = recordOf(transaction);
   record.shared.isJoined = true;
   logForWrites(record);
-}
-
-/**
- * A transaction that never called the library keeps MikroORM's behaviour.
- *
- * @throws SavepointConflictError if a commit or release would keep a part of a nested transaction, such as a row without its job
- */
-export function assertNestedEnded({ shared, nested }: TransactionRecord): void {
-  if (!shared.isJoined) return;
-
-  // If a subscriber throws at the start of a savepoint, no EntityManager gets it, and MikroORM never ends it.
-  const isRunning = nested && [...nested].some(([{ transaction }, em]) => em.getTransactionContext() === transaction);
-  if (isRunning || shared.savepointLog?.hasRunningKnexSavepoint) {
-    throw new SavepointConflictError('a nested transaction (savepoint)', 'running');
-  }
 }
 
 /** With Kysely the log starts at the first savepoint. MikroORM 6 emits no event for that, so it starts at the first write. */

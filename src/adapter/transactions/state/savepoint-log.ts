@@ -35,13 +35,10 @@ const libraryTable = /["`]durable_/;
 /**
  * Mirrors the database's stack of savepoints, to tell which of the library's calls a rollback has undone. The database
  * undoes all that the connection has written since the savepoint, including the writes of parallel branches.
- * Conversely, a write can survive the rollback of its own savepoint if MikroORM 7 runs two nested transactions in
- * parallel. Both fail the outer commit.
+ * Those wait for a nested `transactional()`, but not for a savepoint that the application opens itself.
  */
 export class SavepointLog {
   readonly #savepoints: Array<{ readonly name: string; readonly writesBefore: number }> = [];
-  /** The savepoints of knex that haven't ended. The database's stack also keeps one that was rolled back to. */
-  readonly #runningInKnex: string[] = [];
   readonly #calls: Call[] = [];
   /** The call of each write that hasn't been undone, in the order of execution. */
   readonly #writes: Call[] = [];
@@ -128,9 +125,6 @@ export class SavepointLog {
           if (isWanted) lost.set(key, subject);
         } else if (isWanted) {
           lost.delete(key);
-        } else if (isWritten && !this.#seesStatements) {
-          // knex runs siblings one after the other, so only Kysely can roll back to the wrong savepoint.
-          throw new SavepointConflictError(subject, 'kept');
         }
       }
     }
@@ -139,10 +133,6 @@ export class SavepointLog {
     if (subject !== undefined) {
       throw new SavepointConflictError(subject, 'undone');
     }
-  }
-
-  get hasRunningKnexSavepoint(): boolean {
-    return this.#runningInKnex.length > 0;
   }
 
   /** MikroORM 7 gives siblings the same name, and the database takes the latest. */
@@ -158,13 +148,10 @@ export class SavepointLog {
       }
     } else if (verb === '') {
       this.begin(name);
-      this.#runningInKnex.push(name);
+    } else if (/release/i.test(verb)) {
+      this.release(name);
     } else {
-      if (/release/i.test(verb)) this.release(name);
-      else this.rollBackTo(name);
-
-      // An unknown savepoint is older than the log, and so than all that are running.
-      this.#runningInKnex.length = Math.max(this.#runningInKnex.indexOf(name), 0);
+      this.rollBackTo(name);
     }
   }
 }

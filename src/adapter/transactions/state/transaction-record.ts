@@ -1,5 +1,3 @@
-import type { EntityManager } from '@mikro-orm/core';
-import type { Logger } from '../../../core/basics/logger.ts';
 import type { Submission } from '../../../core/job/submission.ts';
 import type { Publication } from '../../../core/messages/publication.ts';
 import type { KnexTransaction } from '../../drivers/knex.ts';
@@ -33,8 +31,12 @@ export class TransactionRecord {
   readonly transaction: DriverTransaction;
   /** The parent of a savepoint. Kysely doesn't know it, so there it is taken from MikroORM's events. */
   parent: TransactionRecord | undefined;
-  /** MikroORM 7: the savepoints in it that haven't ended, each with the EntityManager that it was opened for. */
-  nested: Map<TransactionRecord, EntityManager> | undefined;
+  /** The nested `transactional()` calls in it that haven't ended, each with whether it opens a savepoint. */
+  running: Map<Promise<unknown>, boolean> | undefined;
+  /** Resolves when all calls that `trackCall` has tied to it, or to a savepoint in it, have settled. */
+  trackedCalls: Promise<unknown> | undefined;
+  /** Set for a savepoint that was opened in turn. */
+  turn: Turn | undefined;
   /** The library sends no more statements in it. Reset if the library rejects the application's `em.rollback()`. */
   isClosed = false;
   /** MikroORM was asked to roll it back, as opposed to a rollback by Kysely or the database. */
@@ -51,8 +53,8 @@ export class TransactionRecord {
   refusesLateStatements = false;
   /** MySQL and MariaDB. Read it with `guardOf`, because a savepoint may have only that of its root. */
   mysqlGuard: MysqlTransactionGuard | undefined;
-  /** Set if the library opened it for application code. Gets the warning about code that leaves the transaction. */
-  logger: Logger | undefined;
+  /** Set if the library opened it for a job, step or unit of work. */
+  ownBoundary: Boundary | undefined;
   #shared: SharedState | undefined;
 
   constructor(transaction: DriverTransaction) {
@@ -67,6 +69,11 @@ export class TransactionRecord {
 
   get shared(): SharedState {
     return (this.root.#shared ??= new SharedState());
+  }
+
+  /** The innermost transaction of a job, step or unit of work that this one is part of. */
+  get boundary(): Boundary | undefined {
+    return this.ownBoundary ?? this.parent?.boundary;
   }
 
   get isSavepoint(): boolean {
@@ -95,13 +102,15 @@ class SharedState {
   isJoined = false;
   /** The last call that `serialize` has queued. */
   lastCall: Promise<unknown> | undefined;
-  /** Resolves when all calls that `trackCall` has tied to the transaction so far have settled. */
-  trackedCalls: Promise<unknown> | undefined;
-  /** The rejections of those calls. */
+  /** The rejections of the calls that `trackCall` has tied to the transaction or its savepoints. */
   readonly rejections: Rejection[] = [];
   /** Once set, a rejection can no longer prevent the commit. */
   areRejectionsChecked = false;
   savepointLog: SavepointLog | undefined;
+  /** The open turns, outermost first. */
+  readonly turns: Turn[] = [];
+  /** A savepoint's rollback has undone a write of another branch. */
+  hasLostWrite = false;
   /** MySQL and MariaDB: the unique key hashes that the transaction has tried to insert, and so holds a lock on. */
   lockedKeys: Set<string> | undefined;
   /** PostgreSQL: wraps the driver's commit, to send a notification in its round trip. */
@@ -110,6 +119,53 @@ class SharedState {
   messageBuffer: MessageBuffer | undefined;
   readonly commitCallbacks: CommitCallback[] = [];
   readonly changedJobs: ChangedJobs[] = [];
+}
+
+/** One branch's use of the connection's stack of savepoints. See `savepoint-turns.ts`. */
+export interface Turn {
+  readonly root: TransactionRecord;
+  /** The turn in which it was asked for. */
+  readonly parent: Turn | undefined;
+  readonly ended: Promise<void>;
+  phase: 'preparing' | 'draining' | 'open' | 'released' | 'failed';
+  /** Its savepoint, once that has begun. */
+  record?: TransactionRecord;
+  /** Another branch has stopped waiting, and has written in the savepoint. */
+  hasForeignWrite?: boolean;
+}
+
+/** A transaction that the library has opened for application code. See `transaction-boundary.ts`. */
+export interface Boundary {
+  readonly record: TransactionRecord;
+  /** Set by the first method with `@CreateRequestContext()`. */
+  contexts: JoinedContexts | undefined;
+  /** The driver is sending the COMMIT, or has sent it. */
+  isCommitting: boolean;
+  readonly ending: 'committed' | 'rolledBack' | undefined;
+  end(isCommitted: boolean): void;
+  /** Makes the transaction rollback-only, even if the error is caught. */
+  fail(cause: unknown): void;
+  /** @throws if the transaction must not commit */
+  check(): void;
+}
+
+/** The contexts that have joined a `Boundary`. See `joined-contexts.ts`. */
+export interface JoinedContexts {
+  /** Gives each EntityManager the transaction that it now belongs to. */
+  update(): void;
+  /** Call just before the COMMIT. @throws if the transaction must not commit */
+  leave(): Promise<void>;
+  end(): void;
+}
+
+export interface JoinedContext {
+  readonly record: TransactionRecord;
+  /** The transaction has committed, so the context is like any other. */
+  readonly isAlone: boolean;
+  /** Runs one of the two, and makes the commit wait for `inside`. @throws TransactionEndedError after a rollback */
+  run<T>(inside: () => Promise<T>, alone: () => Promise<T>): Promise<T>;
+  /** @throws while the context is in the transaction */
+  beforeBegin(): Promise<void>;
 }
 
 interface Rejection {

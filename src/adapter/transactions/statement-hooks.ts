@@ -1,0 +1,34 @@
+import type { EntityManager } from '@mikro-orm/core';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { interceptStatements, type SendStatement } from '../patches/intercept-orm.ts';
+import { startingWith } from '../sql/statement-patterns.ts';
+import { turnToWrite } from './state/savepoint-turns.ts';
+import { recordOf } from './state/transaction-record.ts';
+
+type Hook = (transaction: object | undefined, send: SendStatement) => Promise<unknown>;
+
+const currentHook = new AsyncVariable<{ readonly driver: object; readonly hook: Hook }>();
+const read = startingWith(/(select|show|explain)\b/);
+
+/** Passes the statements that `work` sends through the ORM of `em` to `hook`, instead of to an enclosing call's. */
+export function withStatementHook<T>(em: EntityManager, hook: Hook, work: () => T): T {
+  watchStatements(em);
+  return currentHook.run({ driver: em.getDriver(), hook }, work);
+}
+
+/** From now on, writes wait for the savepoints of other branches. Statements cost nothing extra until the first call. */
+export function watchStatements(em: EntityManager): void {
+  const driver = em.getDriver();
+
+  interceptStatements(em, (query, transaction, send) => {
+    const inTurn: SendStatement = within => {
+      const record = within && recordOf(within);
+      const isAtRisk = record?.shared.turns.length && !(typeof query === 'string' && read.test(query));
+
+      return (isAtRisk ? turnToWrite(record)?.then(() => send(within)) : undefined) ?? send(within);
+    };
+    const current = currentHook.get();
+
+    return current?.driver === driver ? current.hook(transaction, inTurn) : inTurn(transaction);
+  });
+}
