@@ -25,7 +25,7 @@ import { World } from './support/world.ts';
 
 type Handle = (job: RunningJob<object, EntityManager>) => unknown;
 
-const work = defineJob<object>()({ name: 'work' });
+const work = defineJob<object>()({ name: 'work', onInterrupt: 'hold' });
 const often = { progressInterval: 10 };
 const never = { progressInterval: '5m', renewEvery: '5m' } as const;
 

@@ -12,7 +12,7 @@ import { ManualClock } from './support/manual-clock.ts';
 import { Note } from './support/note.entity.ts';
 import { World } from './support/world.ts';
 
-const held = defineJob<object>()({ name: 'held' });
+const held = defineJob<object>()({ name: 'held', onInterrupt: 'hold' });
 const repeatable = defineJob<object>()({ name: 'repeatable', onInterrupt: 'requeue' });
 const shortest = { drainTimeout: 10, abortGrace: 10 };
 
@@ -66,7 +66,7 @@ forEachDriver(driver => {
 
     await executor.stop();
 
-    expect((await world.job('returns')).state).toBe('succeeded');
+    expect((await world.job('returns')).state).toBe('interrupted');
     expect((await world.job('throws')).state).toBe('interrupted');
   });
 

@@ -204,6 +204,15 @@ forEachDriver(driver => {
     expect(await inExecutor(handler)).toMatchObject({ state: 'succeeded', rows: ['ada new'] });
   });
 
+  test('a change before job.once() is written or fails the job, also if the callback has changes', async () => {
+    const { state, rows } = await inExecutor(async ({ em, once }) => {
+      await pay(em);
+      await once(randomUUID(), { ttl: '1d' }, async () => void open(em, 'bob'));
+    });
+
+    expect(state).toBe(rows.includes('ada paid') ? 'succeeded' : 'failed');
+  });
+
   test('middleware may flush after next()', async () => {
     const flush: JobMiddleware<EntityManager> = ({ em }, next) => next().then(() => em.flush());
 

@@ -23,7 +23,12 @@ import { forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { placeOf, Recording } from './support/recording.ts';
 
-const charge = defineJob<{ card: string }>()({ name: 'card.charge', queue: 'billing', retry: { base: 1, jitter: 0 } });
+const charge = defineJob<{ card: string }>()({
+  name: 'card.charge',
+  queue: 'billing',
+  retry: { base: 1, jitter: 0 },
+  onInterrupt: 'hold',
+});
 const receipt = defineJob<{ card: string }>()({ name: 'receipt.send' });
 const secret = { card: 'secret-4242' };
 

@@ -6,7 +6,7 @@ import { World } from '../../executor/support/world.ts';
 import { until } from '../../support/until.ts';
 import { untilBlocked } from '../../adapter/store/contention.ts';
 
-const slow = defineJob<object>()({ name: 'slow' });
+const slow = defineJob<object>()({ name: 'slow', onInterrupt: 'hold' });
 const quick = defineJob<object>()({ name: 'quick' });
 
 // PostgreSQL only: SQLite allows no other writer during an open transaction.

@@ -15,17 +15,15 @@ forEachShop(
       return signal === 'SIGKILL';
     }
 
-    test("a crash holds a batch's jobs, except those with requeue, which run alone", async () => {
-      await shop.submit(4, n =>
-        n < 2 ? { metadata: { fault: 'kill' }, maxAttempts: 3 } : { onInterrupt: 'requeue', maxAttempts: 3 },
-      );
+    test("a crash requeues a batch's jobs, which then run alone", async () => {
+      await shop.submit(4, n => (n < 2 ? { metadata: { fault: 'kill' }, maxAttempts: 3 } : { maxAttempts: 3 }));
       expect(await isKilled('batches')).toBe(true);
 
       await shop.executor(transactionalBatch({}, shop.write), { lease: false }).runUntilIdle();
 
-      expect(await shop.states(4)).toEqual(['interrupted 1 0', 'interrupted 1 0', 'succeeded 2 0', 'succeeded 2 0']);
-      expect(await shop.effects()).toEqual([2, 3]);
-      expect(shop.sizes).toEqual([1, 1]);
+      expect(await shop.states(4)).toEqual(Array(4).fill('succeeded 2 0'));
+      expect(await shop.effects()).toEqual([0, 1, 2, 3]);
+      expect(shop.sizes).toEqual([1, 1, 1, 1]);
     });
 
     const seed = Number(process.env.SEED ?? 1);
