@@ -242,7 +242,7 @@ for (const broker of rawServers) {
         await service();
         await billing.queue.send(Buffer.from(bodyOf('latin1', 'Köln'), 'latin1'));
         await billing.queue.send(bodyOf('utf8', 'K\ufffdln'));
-        await billing.start(() => {}, { read });
+        await billing.start(() => {}, { read, keepDeadLetters: false });
 
         await billing.untilRejected(1);
         await eventually(() => billing.ids.length === 1);
