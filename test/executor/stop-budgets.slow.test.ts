@@ -330,7 +330,7 @@ forEachDriver(driver => {
         }),
       ],
       { drainTimeout: 10, abortGrace: 100 },
-      { settle: call => answer.opened.then(call) },
+      { recover: call => answer.opened.then(call) },
     );
     await executor.start();
     await began.opened;
