@@ -34,7 +34,11 @@ export const layers: readonly Layer[] = [
   // The internal methods and options of the admin API, which only the CLI and the dashboard call.
   folder('core/internal-api', [], []),
   folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
-  folder('core/loops', ['core/input', 'core/basics'], ['node:async_hooks', 'node:os', 'node:timers/promises']),
+  folder(
+    'core/loops',
+    ['core/input', 'core/basics'],
+    ['node:async_hooks', 'node:os', 'node:timers/promises', 'node:v8'],
+  ),
   folder('core/job', ['core/input', 'core/internal-api', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
   folder('core/messages', ['core/input', 'core/basics', 'core/job'], ['uuid']),
   folder('core/contracts', ['core/internal-api', 'core/basics', 'core/job', 'core/messages'], []),
