@@ -1,4 +1,5 @@
 import { expect, jest, test } from '@jest/globals';
+import { NEVER } from 'rxjs';
 import {
   defineJob,
   PermanentError,
@@ -14,6 +15,8 @@ type Handler = (job: RunningJob<object, unknown>, stopped: Promise<void>) => Pro
 
 const throws: Handler = ({ signal }) => aborted(signal);
 const returns: Handler = ({ signal }) => aborted(signal).catch(() => {});
+const observes: Handler = async () => NEVER;
+const observesOnce: Handler = job => job.once('k', { ttl: '1d' }, async () => NEVER);
 const retried = { state: 'queued', failureReason: 'handler_error', failureCount: 1 };
 const requeued = { state: 'queued', failureReason: 'shutdown', failureCount: 0 };
 const held = { state: 'interrupted', failureReason: 'shutdown' };
@@ -34,6 +37,11 @@ forEachStore(app => {
     ['returns is held', returns, {}, held],
     ["returns is requeued with 'requeue'", returns, { onInterrupt: 'requeue' }, requeued],
     ['returns without having read its signal succeeds', (_, stopped) => stopped, {}, { state: 'succeeded' }],
+    ['has returned an Observable is held', observes, {}, held],
+    ["has returned an Observable is requeued with 'requeue'", observes, { onInterrupt: 'requeue' }, requeued],
+    ['returns an Observable only then is held', (_, stopped) => stopped.then(() => NEVER), {}, held],
+    ['has an Observable in job.once() is held', observesOnce, {}, held],
+    ['catches the abort of that Observable is held', (...args) => observesOnce(...args).catch(() => {}), {}, held],
     [
       'ends with job.transactional() succeeds',
       (job, stopped) => returns(job, stopped).then(() => job.transactional(async () => {})),
@@ -46,7 +54,7 @@ forEachStore(app => {
     const [began, witnessed, stopped] = [latch(), latch(), latch()];
     await app.jobs.submit([work.create({}, { id: 'a' }), witness.create({})]);
     const executor = app.executor([
-      app.jobs.handler(work, async job => void (began.open(), await handler(job, stopped.opened))),
+      app.jobs.handler(work, job => (began.open(), handler(job, stopped.opened) as Promise<void>)),
       app.jobs.handler(witness, ({ signal }) => (witnessed.open(), aborted(signal).finally(() => stopped.open()))),
     ]);
     await executor.start();

@@ -3,6 +3,8 @@ import { PermanentError } from '../basics/handler-errors.ts';
 /** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
 export interface Abortable {
   readonly signal: AbortSignal;
+  /** Called when the signal has ended the wait for an Observable. Its source may go on, as with `from(promise)`. */
+  abandonWork?(): void;
 }
 
 /**
@@ -17,7 +19,7 @@ export interface Abortable {
 export function awaitWork<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined): Promise<T> {
   return Promise.resolve(returned).then(value => {
     if (!isObject(value)) return value;
-    if (isObservable(value)) return awaitWork(lastValueOf(value, owner?.signal) as Promise<T>, owner);
+    if (isObservable(value)) return awaitWork(lastValueOf(value, owner) as Promise<T>, owner);
 
     const refusal = Array.isArray(value) ? refusalOfList(value) : refusalOf(value);
     if (refusal !== undefined) throw new PermanentError(`A handler or callback returned ${refusal}`);
@@ -49,10 +51,18 @@ function isObservable(value: object): value is Observable {
   );
 }
 
-async function lastValueOf(observable: Observable, signal: AbortSignal | undefined): Promise<unknown> {
-  signal?.throwIfAborted();
+async function lastValueOf(observable: Observable, owner: Abortable | undefined): Promise<unknown> {
+  const signal = owner?.signal;
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-  const abort = () => reject(signal!.reason);
+  const abort = () => {
+    owner!.abandonWork?.();
+    reject(signal!.reason);
+  };
+  if (signal?.aborted) {
+    abort();
+    return promise;
+  }
+
   let last: unknown;
   let subscription: ReturnType<Observable['subscribe']> | undefined;
 
