@@ -2,9 +2,11 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/g
 import { defineEntity, p, RequestContext, Type } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { randomUUID } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
 import { defineJob, jobEntities, Jobs, type JobMiddleware, type RunningJob } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
+import { latch } from './support/latch.ts';
 import { Log } from './support/log.ts';
 
 /** Like encryption, it stores one value in many ways. */
@@ -99,6 +101,14 @@ forEachDriver(driver => {
       ['changes an entity', ({ em }) => pay(em)],
       ['creates one', async ({ em }) => open(em, 'bob')],
       ['removes one', async ({ em }) => em.remove(await load(em))],
+      [
+        'removes one before a transaction that fails',
+        async ({ em }) =>
+          em
+            .remove(await load(em))
+            .transactional(decline)
+            .catch(ignore),
+      ],
       ['changes an encrypted property', async ({ em }) => ((await load(em)).iban = 'DE2')],
       [
         'changes one after a rollback',
@@ -117,7 +127,7 @@ forEachDriver(driver => {
     });
 
     // `em.begin()` takes another connection than the test's transaction, and SQLite has only one.
-    if (driver !== 'sqlite' || run === inExecutor)
+    if (driver !== 'sqlite' || run === inExecutor) {
       test('leaves a transaction open fails permanently, and writes nothing', async () => {
         const handler: Handler = ({ em }) =>
           em
@@ -127,6 +137,7 @@ forEachDriver(driver => {
 
         expect(await run(handler)).toMatchObject({ ...refused('open transaction'), rows: ['ada new'] });
       });
+    }
 
     test.each<[string, Handler]>([
       ['reads an encrypted property', ({ em }) => load(em)],
@@ -164,6 +175,28 @@ forEachDriver(driver => {
       expect(await run(handler)).toMatchObject({ state: 'succeeded', rows: ['ada new', 'bob new'] });
     });
 
+    test.each<[string, (em: EntityManager) => EntityManager, () => Promise<void>, string]>([
+      ['job.em', em => em, async () => {}, 'ada paid'],
+      ['the global EntityManager', () => orm.em, async () => {}, 'ada paid'],
+      ['job.em, which fails', em => em, decline, 'ada new'],
+    ])('starts a transaction on %s succeeds after its end', async (_, emOf, end, row) => {
+      const handler: Handler = async ({ em }) => {
+        const account = await load(em);
+        const changed = latch();
+        const listener = async (tx: EntityManager) => {
+          account.status = 'paid';
+          changed.open();
+          await setImmediate();
+          await tx.count(Card).then(end);
+        };
+
+        emOf(em).transactional(listener).catch(ignore);
+        await changed.opened;
+      };
+
+      expect(await run(handler)).toMatchObject({ state: 'succeeded', rows: [row] });
+    });
+
     test('creates and removes entities before job.transactional() commits them with it', async () => {
       const handler: Handler = async ({ em, transactional }) => {
         em.remove(await load(em));
@@ -198,10 +231,23 @@ forEachDriver(driver => {
       const account = await load(em);
       await em.begin();
       account.status = 'paid';
+      em.remove(await em.findOneOrFail(Card, 1));
       await em.rollback();
     };
 
     expect(await inExecutor(handler)).toMatchObject({ state: 'succeeded', rows: ['ada new'] });
+    expect(await orm.em.fork().count(Card)).toBe(1);
+  });
+
+  test('a handler that removes another entity after a rollback fails', async () => {
+    const handler: Handler = async ({ em }) => {
+      const [account, card] = [await load(em), await em.findOneOrFail(Card, 1)];
+      await em.begin();
+      await em.remove(card).rollback();
+      em.remove(account);
+    };
+
+    expect(await inExecutor(handler)).toMatchObject(refused('entity Account'));
   });
 
   test('a change before job.once() is written or fails the job, also if the callback has changes', async () => {

@@ -9,6 +9,7 @@ import {
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { takeOverRemovals } from '../handlers/inherited-removals.ts';
 import { changedIn, isChanged, PendingChanges } from '../handlers/pending-changes.ts';
+import { observeTransactions } from '../patches/intercept-orm.ts';
 import { observeFlushes, type FlushObserver } from '../patches/observe-flushes.ts';
 import { persistedDetached } from '../steps/hidden-changes.ts';
 import { entitiesOf, isNew, isStored } from '../transactions/state/entity-graph.ts';
@@ -22,13 +23,14 @@ export function watchChanges(em: EntityManager): void {
   const watch = new ChangeWatch(em);
   watches.set(em, watch);
   observeFlushes(em, watch);
+  observeTransactions(em, running => watch.follow(running));
   em.getEventManager().registerSubscriber(transactionSubscriber);
   if (hasLoadHooks(em)) em.getEventManager().registerSubscriber(loadSubscriber);
 }
 
 /**
- * The error for a handler that has returned with changes that it never tried to write. Waits for flushes in progress,
- * such as that of a listener that nobody awaits.
+ * The error for a handler that has returned with changes that it never tried to write. Waits for flushes and
+ * transactions in progress, such as those of a listener that nobody awaits.
  */
 export function unflushedRefusal(
   ems: readonly EntityManager[],
@@ -36,7 +38,9 @@ export function unflushedRefusal(
   for (const watch of ems.map(em => watches.get(em))) {
     const entity = watch?.firstUnflushed();
     if (entity === undefined) continue;
-    if (watch!.flushing !== null) return watch!.flushing.promise.then(() => unflushedRefusal(ems));
+
+    const { writing } = watch!;
+    if (writing !== undefined) return writing.then(() => unflushedRefusal(ems));
 
     return new PermanentError(
       `The handler returned with an unflushed change to an entity ${helper(entity).__meta.className}, which was not ` +
@@ -50,13 +54,7 @@ export function unflushedRefusal(
 
 /** For a handler inside a test's transaction, whose `em.transactional()` is a savepoint. MikroORM 6 has no events for those. */
 export function watchSavepoints(em: EntityManager): void {
-  const transactional = em.transactional.bind(em);
-
-  em.transactional = (...args) =>
-    transactional(...args).catch((error: unknown) => {
-      watches.get(em)?.transactionEnded(em, true);
-      throw error;
-    });
+  watches.get(em)!.hasSavepoints = true;
 }
 
 export function openTransactionRefusal(): PermanentError {
@@ -90,20 +88,31 @@ export function takingOverChanges<Em extends EntityManager, T>(em: Em, work: (em
  */
 class ChangeWatch implements FlushObserver {
   flushing: PromiseWithResolvers<void> | null = null;
+  hasSavepoints = false;
   readonly #em: EntityManager;
+  /** The ends of the running `em.transactional()` calls. They never reject. */
+  #transactions: Set<Promise<void>> | undefined;
+  /** `em.rollback()` leaves these in the remove stack, until a flush empties it. */
+  #rolledBackRemovals: ReadonlySet<object> | undefined;
   #excused: WeakMap<object, PendingChanges> | undefined;
 
   constructor(em: EntityManager) {
     this.#em = em;
   }
 
+  /** The end of a flush or transaction in progress. */
+  get writing(): Promise<void> | undefined {
+    return this.flushing?.promise ?? this.#transactions?.values().next().value;
+  }
+
   firstUnflushed(): object | undefined {
-    const unitOfWork = this.#em.getUnitOfWork(false);
-    const [removed] = unitOfWork.getRemoveStack();
-    if (removed !== undefined) return removed;
+    const removals = this.#em.getUnitOfWork(false).getRemoveStack();
+    for (const entity of removals) if (!this.#rolledBackRemovals?.has(entity)) return entity;
 
     const now = new PendingChanges(this.#em);
-    return now.entities.find(entity => now.hasChangedSince(entity, this.#excused?.get(entity)));
+    return now.entities.find(
+      entity => !removals.has(entity) && now.hasChangedSince(entity, this.#excused?.get(entity)),
+    );
   }
 
   excuse(changed: readonly object[]): void {
@@ -125,6 +134,25 @@ class ChangeWatch implements FlushObserver {
     this.excuse(pending.filter(entity => shared.has(entity) || (isRolledBack && isNew(entity))));
   }
 
+  /** Call after `em.rollback()`. Only `em.begin()` makes the handler's own removals part of a transaction. */
+  excuseRemovals(): void {
+    this.#rolledBackRemovals = new Set(this.#em.getUnitOfWork(false).getRemoveStack());
+  }
+
+  async follow(transaction: Promise<unknown>): Promise<unknown> {
+    const ended = Promise.withResolvers<void>();
+    (this.#transactions ??= new Set()).add(ended.promise);
+    try {
+      return await transaction;
+    } catch (error) {
+      if (this.hasSavepoints) this.transactionEnded(this.#em, true);
+      throw error;
+    } finally {
+      this.#transactions.delete(ended.promise);
+      ended.resolve();
+    }
+  }
+
   async around(flush: () => Promise<void>): Promise<void> {
     this.flushing ??= Promise.withResolvers();
     try {
@@ -141,11 +169,14 @@ class ChangeWatch implements FlushObserver {
   idle(): void {
     this.flushing?.resolve();
     this.flushing = null;
+    this.#rolledBackRemovals = undefined;
   }
 
   computed(): void {}
 
-  cleared(): void {}
+  cleared(): void {
+    this.#rolledBackRemovals = undefined;
+  }
 }
 
 /** These may be registered on the ORM; see `TransactionSubscriber.library`. */
@@ -168,7 +199,10 @@ const loadSubscriber: LibrarySubscriber = {
 function transactionEnded({ em }: TransactionEventArgs, isRolledBack: boolean): void {
   const watch = watches.get(em) ?? watches.get(em.config.get('context')(em.name)!);
   // The transaction of a flush is covered by `around()`.
-  if (watch?.flushing === null) watch.transactionEnded(em, isRolledBack);
+  if (watch?.flushing !== null) return;
+
+  watch.transactionEnded(em, isRolledBack);
+  if (isRolledBack) watches.get(em)?.excuseRemovals();
 }
 
 const loadHooks = new WeakMap<Configuration, boolean>();

@@ -45,7 +45,11 @@ interface ProcessHooks {
   flush(unitOfWork: UnitOfWork, flush: () => Promise<void>): Promise<void>;
 }
 
+/** Returns a promise that settles as `running` does. */
+type TransactionObserver = (running: Promise<unknown>) => Promise<unknown>;
+
 let isPatched = false;
+const observers = new WeakMap<EntityManager, TransactionObserver>();
 const intercepted = new WeakSet<OrmConnection>();
 
 /** Acts once per process. */
@@ -60,12 +64,19 @@ export function interceptOrm(hooks: ProcessHooks): void {
   const create = TransactionContext.create.bind(TransactionContext);
 
   manager.handle = function (this: TransactionCall, callback, options = {}) {
-    return hooks.transactional(this, callback, options, handle.bind(this));
+    const observer = observers.get(this.em.getContext(false));
+    const running = hooks.transactional(this, callback, options, handle.bind(this));
+    return observer?.(running) ?? running;
   };
   UnitOfWork.prototype.commit = function (this: UnitOfWork) {
     return hooks.flush(this, commit.bind(this));
   };
   TransactionContext.create = (fork, next) => create(fork, hooks.newContext(fork, next));
+}
+
+/** Reports the `transactional()` calls of one EntityManager, including those that the global one passes to it. */
+export function observeTransactions(em: EntityManager, observer: TransactionObserver): void {
+  observers.set(em, observer);
 }
 
 /** Acts once per ORM. Statements that go straight to Kysely or knex don't pass the hook. */
