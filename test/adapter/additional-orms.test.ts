@@ -57,14 +57,18 @@ forEachDriver(driver => {
     expect(seen[0]).not.toBe(seen[2]);
   });
 
-  test('a transaction that a handler leaves open on an additional ORM is rolled back', async () => {
+  test('a transaction that a handler leaves open on an additional ORM is rolled back, and fails the job', async () => {
     await jobs.submit(work.create({}));
     const handler = handlerOf(async () => {
       await audit.em.begin();
       await write('a');
     });
 
-    expect(await testJobs(jobs).drain({ handlers: [handler] })).toEqual({ succeeded: 1, failed: 0 });
+    expect(await testJobs(jobs).drain({ handlers: [handler] })).toMatchObject({
+      succeeded: 0,
+      failed: 1,
+      errors: [{ error: { message: expect.stringContaining('open transaction') } }],
+    });
     expect(await entries()).toEqual([]);
   });
 

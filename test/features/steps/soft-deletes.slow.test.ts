@@ -155,14 +155,14 @@ forEachDatabase(
           'a flush after a transaction that cleared it',
           job => job.em.transactional(em => (em.clear(), visit(em))).then(() => job.em.flush()),
         ],
-      ])('a job without steps gets no warning for an orphan that is written by %s', async (_, write) => {
+      ])('a job without steps succeeds with an orphan that is written by %s', async (_, write) => {
         expect(await run(withoutSteps, job => orphan(job.em).then(() => write(job)))).toEqual(once);
       });
 
-      test('a job without steps is warned of a remove() that job.transactional() leaves out', async () => {
+      test('a job without steps commits an earlier remove() with job.transactional()', async () => {
         const outcome = await run(withoutSteps, job => remove(job.em).then(() => job.transactional(visit)));
 
-        expect(outcome).toEqual({ ...once, deleted: [], troubles: ['unflushed_work'] });
+        expect(outcome).toEqual({ ...once, deleted: ['paper 1'] });
       });
     });
 

@@ -71,7 +71,7 @@ export function failureHandlerOf({ library, jobs }: Pick<App, 'library' | 'jobs'
 
 export function definitionsOf({ defineJob }: App['library']) {
   const failed = defineJob<Payload>()({ name: 'work.failed', onInterrupt: 'requeue' });
-  return { failed, work: defineJob<Payload>()({ name: 'work', onFailure: failed }) };
+  return { failed, work: defineJob<Payload>()({ name: 'work', onInterrupt: 'hold', onFailure: failed }) };
 }
 
 async function effectsOf(cell: Cell): Promise<string[]> {

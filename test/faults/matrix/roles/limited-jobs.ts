@@ -63,7 +63,7 @@ export const roles = [limitedJobs, limitedClaims];
 
 function definitionsOf({ defineJob }: App['library']) {
   const define = (name: string, limit: object) =>
-    defineJob<Keyed>()({ name, limit: { key: ({ key }: Keyed) => key, ...limit } });
+    defineJob<Keyed>()({ name, onInterrupt: 'hold', limit: { key: ({ key }: Keyed) => key, ...limit } });
 
   return {
     ledger: define('work.ledger', { ordered: true }),
