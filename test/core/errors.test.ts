@@ -125,8 +125,12 @@ describe('each error of the library', () => {
       ])
       .map(([, name]) => name);
 
-    // These only end a step's transaction, and the handler receives the reason instead.
-    expect(declared.filter(name => name !== 'JobsError' && !(name! in modules))).toEqual(['Refused', 'CommitFailed']);
+    // These only end a transaction: the handler receives the reason instead, or its batch is split.
+    expect(declared.filter(name => name !== 'JobsError' && !(name! in modules))).toEqual([
+      'Refused',
+      'CommitFailed',
+      'MemberConflictError',
+    ]);
   });
 
   test.each(examples)('%s', (error, code, says) => {

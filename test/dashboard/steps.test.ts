@@ -375,14 +375,14 @@ forEachDriver(driver => {
     await runOwner(on.jobs, async job => void (await job.waitForSignal('approved', { timeout: '1d' })));
     const sender = { ...everything, may: 'act', maySignal: true } as const;
     const [, since] = /name="since" value="(\d+)"/.exec((await visitor.get(page, sender)).text)!;
-    const form = { action: 'signal', step: '1', since: since!, value: '12345678901234567890' };
+    const form = { action: 'signal', step: '1', since: since!, value: '12345678901234567890.5' };
     const send = (fields = {}) => new Visitor(on, { definitions: [] }).post(page, { ...form, ...fields }, sender);
 
     const asked = await send();
     const [, accepted] = /name="accepted" value="(.*?)"/.exec(asked.text) ?? [];
 
     expect(asked).toMatchObject({ status: 422, text: expect.stringContaining('is read as 12345678901234567000') });
-    expect((await send({ accepted, value: '9007199254740993' })).status).toBe(422);
+    expect((await send({ accepted, value: '9007199254740993.5' })).status).toBe(422);
     expect(targetOf(await send({ accepted })).told).toBe('signal.unchecked');
   });
 

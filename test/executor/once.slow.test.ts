@@ -308,12 +308,13 @@ forEachDriver(driver => {
     expect(calls).toEqual(['a1']);
   });
 
-  test('a result that cannot be stored fails the job immediately and releases the key', async () => {
+  test('a result that cannot be stored fails the job that reads it, and the key stays done', async () => {
     await world.jobs.scope('').cancel('b');
     const caught: unknown[] = [];
     await start(job =>
       job
         .once('key', ttl, async () => ({ cents: 1n }))
+        .then(({ cents }) => cents)
         .catch(error => {
           caught.push(error);
           throw error;
@@ -323,7 +324,7 @@ forEachDriver(driver => {
 
     expect(caught).toEqual([expect.any(ResultInvalidError)]);
     expect(await world.job('a')).toMatchObject({ state: 'failed', failureReason: 'result_invalid', attemptCount: 1 });
-    expect(await claims()).toEqual([]);
+    expect(await claims()).toHaveLength(1);
   });
 
   test('invalid keys and options are rejected before any SQL', async () => {

@@ -58,7 +58,12 @@ forEachDriver(driver => {
     ['an unknown version, despite `otherwise`', { version: '3' }, lenient, /'paid@3'.*'1', '2'/],
     ["another name than a lone handler's", { name: 'left' }, onPaid, /'left@1'/],
     ["another version than a lone handler's", { version: '2' }, onPaid, /'paid@2'/],
-    ['an asynchronous schema', {}, messageHandler(asynchronous, record('never')), /asynchronous/],
+    [
+      'an asynchronous schema',
+      {},
+      messageHandler(asynchronous, record('never')),
+      /returned a promise: either it is async/,
+    ],
     ['a wrapper that drops the message', {}, (unit: Unit<Em>) => onPaid(unit), /handler\(unit, message\)/],
   ])('a message is logged and retried for %s', async (_, fields, work, text) => {
     expect(await consume(fields, work)).toMatchObject({ outcome: 'failed', reply: 'requeue' });

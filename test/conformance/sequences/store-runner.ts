@@ -14,12 +14,12 @@ import { delayedFrom, type Submission, type SubmissionOptions } from '../../../s
 /** Each has two keys of its own. Some jobs have none, and a repaired payload may have another. */
 function limited(name: string, limit: LimitOptions) {
   const key = (payload: unknown) => (payload === 3 ? null : `${name}:${/[13]$/.test(String(payload))}`);
-  return defineJob<unknown>()({ name, limit: { key, ...limit } as LimitOptions<unknown> });
+  return defineJob<unknown>()({ name, onInterrupt: 'hold', limit: { key, ...limit } as LimitOptions<unknown> });
 }
 
 export const definitions = {
-  mail: sendMail,
-  report: buildReport,
+  mail: defineJob<unknown>()({ name: sendMail.name, onInterrupt: 'hold' }),
+  report: defineJob<unknown>()({ name: buildReport.name, version: buildReport.version, onInterrupt: 'hold' }),
   paired: limited('paired', { concurrency: 2 }),
   metered: limited('metered', { rate: { max: 2, per: '3s' } }),
   ordered: limited('ordered', { ordered: true }),
