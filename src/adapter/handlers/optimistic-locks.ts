@@ -13,6 +13,7 @@ import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { syntaxOf } from '../sql/syntax-of.ts';
 import { tableNameOf } from '../sql/tables.ts';
+import { ownSubscriber } from '../transactions/state/own-subscribers.ts';
 
 /** `tptChangeSets` (MikroORM 7) has the changes to the parent tables, with table-per-type inheritance. */
 type Change = ChangeSet<object> & { readonly tptChangeSets?: readonly Change[] };
@@ -70,6 +71,7 @@ function subscribe(em: EntityManager): void {
  * tables that MikroORM writes first, and so deadlock with other flushes.
  */
 class RowLocker implements EventSubscriber<object> {
+  readonly [ownSubscriber] = true;
   readonly #entities: readonly EntityMetadata[];
   readonly #handled = new WeakSet<Change>();
 

@@ -1,10 +1,4 @@
-import {
-  helper,
-  TransactionContext,
-  type EntityManager,
-  type EntityProperty,
-  type EventSubscriber,
-} from '@mikro-orm/core';
+import { helper, TransactionContext, type EntityManager, type EntityProperty } from '@mikro-orm/core';
 import type { PlainStep, StepMode, StepTransaction, Transactional } from '../../core/contracts/step-environment.ts';
 import { StepError, type Checkpoint } from '../../core/job/steps.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
@@ -23,6 +17,7 @@ import { ParallelWrites } from './parallel-writes.ts';
 import * as refusals from './refusals.ts';
 import { StepCommits } from './step-commits.ts';
 import { StepScope, watchTransactions } from './step-scope.ts';
+import { ownSubscriber, type OwnSubscriber } from '../transactions/state/own-subscribers.ts';
 
 const warnings = {
   ...droppedChangeWarnings,
@@ -60,7 +55,8 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   /** Only the first refusal is reported: later checks find the same change again, and know less about it. */
   #refusal: StepError | undefined;
 
-  readonly #subscriber: EventSubscriber = {
+  readonly #subscriber: OwnSubscriber = {
+    [ownSubscriber]: true,
     onInit: ({ em, entity }) => this.#created(em, entity as object),
     beforeFlush: flush => this.#scope.get()?.beforeFlush(flush),
     onFlush: flush => {

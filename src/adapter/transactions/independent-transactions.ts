@@ -23,6 +23,7 @@ import {
 import { entitiesOf, isNew, reachableFrom, rowKeyOf, targetsOf, type Values } from './state/entity-graph.ts';
 import type { Boundary } from './state/transaction-record.ts';
 import { withStatementHook } from './statement-hooks.ts';
+import { ownSubscriber } from './state/own-subscribers.ts';
 
 /** Runs such a call inside a transaction of a job, step or unit of work, so that it writes only its own changes. */
 export async function runIndependently(
@@ -52,6 +53,7 @@ export async function runIndependently(
  * and the outer code may go on meanwhile, so what changes before the callback, or while it awaits a statement, isn't its own.
  */
 class SharedChanges implements EventSubscriber {
+  readonly [ownSubscriber] = true;
   readonly #outer: EntityManager;
   readonly #boundary: Boundary;
   readonly #seen = new Map<object, { readonly columns: Values; readonly items: readonly object[] }>();

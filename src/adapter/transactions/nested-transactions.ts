@@ -12,6 +12,7 @@ import { followFlush, isInFlushOf } from './state/running-flushes.ts';
 import { inTurn, nestedEnded, placeOf, trackNested } from './state/savepoint-turns.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './state/transaction-record.ts';
 import { watchStatements } from './statement-hooks.ts';
+import { ownSubscriber, type OwnSubscriber } from './state/own-subscribers.ts';
 
 const { NESTED, NEVER, NOT_SUPPORTED, REQUIRES_NEW } = TransactionPropagation;
 
@@ -135,9 +136,11 @@ class SharedEntities {
       this.#fork.getUnitOfWork(false).getOrphanRemoveStack().clear();
     }
     this.#shared = [...entitiesOf(this.#fork), ...this.#fork.getUnitOfWork(false).getPersistStack()];
-    this.#fork.getEventManager().registerSubscriber({
+    const subscriber: OwnSubscriber = {
+      [ownSubscriber]: true,
       onFlush: ({ uow }) => uow.getChangeSets().forEach(({ entity }) => this.#flushed.add(entity as object)),
-    });
+    };
+    this.#fork.getEventManager().registerSubscriber(subscriber);
   }
 
   rolledBack(cause: unknown): void {

@@ -41,6 +41,7 @@ import { observeNestedTransactions } from './nested-transactions.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { refuseRolledBackChanges } from '../handlers/rolled-back-changes.ts';
 import { runningSeriesOf } from './flush-series.ts';
+import { ownSubscriber } from './state/own-subscribers.ts';
 
 /** The transaction in which an EntityManager is opening a savepoint. */
 const parents = new WeakMap<EntityManager, TransactionRecord>();
@@ -78,6 +79,8 @@ export function subscribe(em: EntityManager): void {
  * and rollback wait for pending calls (`watchSavepoint`), and the checks are left to the outermost commit.
  */
 class TransactionSubscriber implements EventSubscriber {
+  readonly [ownSubscriber] = true;
+
   beforeFlush({ em }: FlushEventArgs): Promise<void> | void {
     return beforeFlush(em);
   }
