@@ -11,13 +11,15 @@ import { rowKeyOf, snapshotOf, type Values } from '../transactions/state/entity-
 import type { Owner } from './entity-owners.ts';
 import { lostUpdate } from './refusals.ts';
 
-/** Bounds the memory of a step that updates rows in a loop. */
-const maxWrites = 10_000;
+/** Bound the memory of a step that updates rows in a loop. */
+const maxProperties = 10_000;
+const maxWritesPerProperty = 1_000;
 
 interface Write {
   readonly owner: Owner;
   /** The value that it has replaced. */
   readonly before: unknown;
+  readonly after: unknown;
   readonly transaction: unknown;
 }
 
@@ -28,8 +30,8 @@ interface Write {
 export class ParallelWrites {
   /** For each running step, the steps that have ended since it began. */
   readonly #running = new Map<Owner, Set<Owner>>();
-  /** By row and property. */
-  readonly #latest = new Map<string, Write>();
+  /** By row and property, oldest first. */
+  readonly #writes = new Map<string, Write[]>();
 
   began(owner: Owner): void {
     this.#running.set(owner, new Set());
@@ -38,14 +40,13 @@ export class ParallelWrites {
   ended(owner: Owner): void {
     this.#running.delete(owner);
     for (const endedSince of this.#running.values()) endedSince.add(owner);
-    if (this.#running.size === 0) this.#latest.clear();
+    if (this.#running.size === 0) this.#writes.clear();
   }
 
   rolledBack(owner: Owner, transaction: unknown): void {
-    for (const [key, write] of this.#latest) {
-      // A flush outside a transaction begins its own after `onFlush`.
-      if (write.owner === owner && (write.transaction ?? transaction) === transaction) this.#latest.delete(key);
-    }
+    // A flush outside a transaction begins its own after `onFlush`.
+    const isKept = (write: Write) => write.owner !== owner || (write.transaction ?? transaction) !== transaction;
+    for (const [key, writes] of this.#writes) this.#writes.set(key, writes.filter(isKept));
   }
 
   /** Call from `onFlush`. @returns the error, if the flush would overwrite what a parallel step has written */
@@ -53,22 +54,27 @@ export class ParallelWrites {
     const endedSince = this.#running.get(owner);
     if (endedSince === undefined) return undefined;
 
+    const isParallel = (other: Owner) => other !== owner && (this.#running.has(other) || endedSince.has(other));
+
     for (const { type, entity, meta, payload } of unitOfWork.getChangeSets()) {
       // An optimistic lock finds the conflict itself.
       if (type !== ChangeSetType.UPDATE || meta.versionProperty) continue;
 
-      for (const [name, value] of Object.entries(payload as Values)) {
-        const before = snapshotOf(entity)?.[name];
-        if (before === undefined || !isCumulative(meta.properties[name])) continue;
+      for (const [name, after] of Object.entries(payload as Values)) {
+        const [property, before] = [meta.properties[name], snapshotOf(entity)?.[name]];
+        if (before === undefined || !isCompared(property)) continue;
 
         const key = `${name} ${rowKeyOf(entity)}`;
-        const other = this.#latest.get(key);
-        const isParallel =
-          other && other.owner !== owner && (this.#running.has(other.owner) || endedSince.has(other.owner));
-        if (isParallel && Utils.equals(other.before, before) && !(value instanceof RawQueryFragment)) {
-          return lostUpdate(owner.step!, other.owner.step!, entity, name);
+        const writes = this.#writes.get(key) ?? [];
+        const write = { owner, before, after, transaction };
+        // The row may have returned to the value that this step has read.
+        const isCurrent = Utils.equals(writes.at(-1)?.after, before);
+        const lost = !isCurrent && writes.find(other => isParallel(other.owner) && overwrites(write, other, property));
+        if (lost) return lostUpdate(owner.step!, lost.owner.step!, entity, name);
+
+        if (writes.length > 0 || this.#writes.size < maxProperties) {
+          this.#writes.set(key, [...writes.slice(0, maxWritesPerProperty - 1), write]);
         }
-        if (other !== undefined || this.#latest.size < maxWrites) this.#latest.set(key, { owner, before, transaction });
       }
     }
 
@@ -76,10 +82,23 @@ export class ParallelWrites {
   }
 }
 
-/** Whether a new value usually builds on the old one, unlike a status, a date or a key. */
-function isCumulative(property: EntityProperty | undefined): boolean {
+function isCompared(property: EntityProperty | undefined): property is EntityProperty {
   if (property?.kind !== ReferenceKind.SCALAR || property.enum || property.onUpdate) return false;
 
+  return isCumulative(property) || property.runtimeType === 'string';
+}
+
+/** Whether `write` builds on a value that `other` has replaced. */
+function overwrites({ before, after }: Write, other: Write, property: EntityProperty): boolean {
+  if (after instanceof RawQueryFragment || !Utils.equals(other.before, before)) return false;
+  if (isCumulative(property)) return true;
+
+  const isExtended = (text: unknown) => typeof text === 'string' && typeof before === 'string' && text.includes(before);
+  return isExtended(after) && (before !== '' || (isExtended(other.after) && other.after !== after));
+}
+
+/** Whether a new value usually builds on the old one, unlike a status, a date or a key. */
+function isCumulative(property: EntityProperty): boolean {
   return (
     ['number', 'bigint'].includes(property.runtimeType) ||
     /decimal|numeric|bigint|json|array|\[]/i.test(`${property.type} ${property.columnTypes?.[0]}`)

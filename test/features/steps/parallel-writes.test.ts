@@ -1,8 +1,11 @@
 import { expect, test } from '@jest/globals';
 import { raw } from '@mikro-orm/core';
+import { defineWorkflow } from '../../../src/index.ts';
 import { latch } from '../../executor/support/latch.ts';
+import { Note } from '../../executor/support/note.entity.ts';
 import { Cart } from './shop-model.ts';
 import { forEachShop, run, type Workflow } from './shop-workflow.ts';
+import { forEachDatabase } from './support.ts';
 
 type Change = (cart: Cart) => unknown;
 
@@ -30,6 +33,26 @@ forEachShop(world => {
 
     expect([state, await amount()]).toEqual(['failed', 10]);
     expect(errors.map(String)).toEqual([expect.stringMatching(/overwrite `amount` of an entity Cart.*raw\(\)/)]);
+  });
+
+  test('a slow step cannot overwrite a branch that has written twice', async () => {
+    const [loaded, written] = [latch(), latch()];
+    const { state } = await run(world, job => {
+      const slow = async () => {
+        const cart = await load(job);
+        loaded.open();
+        await written.opened;
+        add(cart);
+      };
+      const twice = async () => {
+        await loaded.opened;
+        for (const n of [1, 2]) await job.step(`a:${n}`, () => load(job).then(add));
+        written.open();
+      };
+      return job.parallel([() => job.step('b', slow), twice]);
+    });
+
+    expect([state, await amount()]).toEqual(['failed', 20]);
   });
 
   test.each<[string, Change, number, number]>([
@@ -65,5 +88,33 @@ forEachShop(world => {
     });
 
     expect([state, await amount()]).toEqual(['succeeded', 10]);
+  });
+});
+
+forEachDatabase(world => {
+  const flow = defineWorkflow<null>()({ name: 'annotate', steps: ['write'] });
+
+  test.each([
+    ['', ['x', 'y'], 'failed'],
+    ['log', ['log!', 'log!'], 'failed'],
+    ['', ['done', 'done'], 'succeeded'],
+    ['new', ['paid', 'sent'], 'succeeded'],
+  ])('after parallel steps change the text "%s" to %j, the job has %s', async (text, texts, state) => {
+    await world.orm.em.fork().insert(Note, { id: 'a', text });
+    const { job } = await world.jobs.submit(flow.create(null));
+    const loaded = [latch(), latch()];
+    const handler = world.jobs.handler(flow, async ({ em, step, parallel }) => {
+      const write = async (at: number) => {
+        const note = await em.findOneOrFail(Note, 'a');
+        loaded[at]!.open();
+        await loaded[1 - at]!.opened;
+        note.text = texts[at]!;
+      };
+      await parallel([0, 1].map(at => () => step(`write:${at}`, () => write(at))));
+    });
+
+    await world.drain(handler);
+
+    expect(await world.stateOf(job.id)).toBe(state);
   });
 });
