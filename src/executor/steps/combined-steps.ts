@@ -1,11 +1,13 @@
 import { listedName, permanentStepError, type StepError } from '../../core/job/steps.ts';
+import { currentBranch, type Branch } from '../../core/loops/branches.ts';
+import type { Waiters } from './call-stacks.ts';
 import type { StepCall } from './step-calls.ts';
 import type { Combinator } from './step-promise.ts';
 import type { StepSequence } from './step-sequence.ts';
 
 /**
  * Fails the job if its handler passes steps to a promise combinator whose result depends on timing. A pool that limits
- * concurrency is safe, because it ignores the winner. Its steps differ only in their suffix.
+ * concurrency is safe, because it ignores the winner. Its steps have suffixes.
  */
 export class CombinedSteps {
   readonly #sequence: StepSequence;
@@ -13,6 +15,12 @@ export class CombinedSteps {
   readonly #pooled = new Set<string>();
   /** The steps of the races since the last check. */
   readonly #raced = new Set<StepCall>();
+  /** The listed names of the steps that have begun. */
+  readonly #begun = new Set<string>();
+  /** Steps with a new name that follow a race, whose name they map to. Each must be another member of a pool. */
+  readonly #newcomers = new WeakMap<StepCall, string>();
+  /** The last step that the handler, or each branch, has waited for outside a join. */
+  readonly #blocking = new Map<Branch | undefined, StepCall>();
 
   constructor(sequence: StepSequence) {
     this.#sequence = sequence;
@@ -29,6 +37,20 @@ export class CombinedSteps {
     }
   }
 
+  /** Call before a step's work. Code can wait for two steps outside a join only if it races their async functions. */
+  began(call: StepCall, { isBlocking }: Waiters): void {
+    this.#begun.add(nameOf(call));
+    const raced = this.#newcomers.get(call);
+    if (raced !== undefined && !call.observers.isChained) this.#sequence.fail(raceError(raced));
+    if (!isBlocking || call.is === 'wait') return;
+
+    const other = this.#blocking.get(currentBranch.get());
+    this.#blocking.set(currentBranch.get(), call);
+    if (other !== undefined && this.#sequence.inFlight.has(other) && !(hasSuffix(other) && hasSuffix(call))) {
+      this.#sequence.fail(raceError(nameOf(other)));
+    }
+  }
+
   /**
    * Call before the handler can act on a winner: in a step, `once()` or `transactional()`, or when it has ended. Only
    * then does a pool differ from a race.
@@ -42,14 +64,20 @@ export class CombinedSteps {
     const raced = [...this.#raced];
     const name = nameOf(raced[0]!);
     this.#raced.clear();
-    const isRefilled = next !== undefined && nameOf(next) === name && raced.some(call => call.observers.isInRace);
     // A pool attaches a callback that removes each step.
-    const isDrained = raced.every(call => call.observers.isChained && !this.#sequence.inFlight.has(call));
+    const isChained = raced.every(call => call.observers.isChained);
+    const isDrained = isChained && !raced.some(call => this.#sequence.inFlight.has(call));
+    const isRefilled =
+      next !== undefined &&
+      raced.some(call => call.observers.isInRace) &&
+      (isChained ? hasSuffix(next) : raced.every(call => nameOf(call) === nameOf(next)));
 
-    if (!raced.every(call => hasSuffix(call) && nameOf(call) === name) || !(isRefilled || isDrained)) {
+    if (!raced.every(hasSuffix) || !(isRefilled || isDrained)) {
       this.#sequence.fail(raceError(name, options));
     } else if (isRefilled) {
-      this.#pooled.add(name);
+      const names = raced.map(nameOf);
+      if (!isDrained && ![...names, ...this.#begun].includes(nameOf(next))) this.#newcomers.set(next, name);
+      for (const each of names) this.#pooled.add(each);
     }
   }
 }
@@ -62,7 +90,7 @@ function joinError(step: string): StepError {
   );
 }
 
-function raceError(step: string, options: ErrorOptions | undefined): StepError {
+function raceError(step: string, options?: ErrorOptions): StepError {
   return permanentStepError(
     step,
     `The step "${step}" was passed to \`Promise.race()\` or \`Promise.any()\`, whose winner isn't stored, so a retry ` +

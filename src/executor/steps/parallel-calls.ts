@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { StepFailedError } from '../../core/job/step-failures.ts';
 import { StepError } from '../../core/job/steps.ts';
 import { currentBranch, type Branch } from '../../core/loops/branches.ts';
+import { asRootOfSteps } from './call-stacks.ts';
 import type { Observers } from './step-promise.ts';
 
 type BranchWork = () => unknown;
@@ -45,7 +46,7 @@ export class ParallelCalls {
     const runBranch = async (work: BranchWork, index: number) => {
       const branch = { parent: currentBranch.get(), group, hasFinalFailure: false };
       try {
-        return await currentBranch.run(branch, async () => await work());
+        return await currentBranch.run(branch, () => asRootOfSteps(work));
       } catch (error) {
         return void group.failures.push({ index, branch, error });
       } finally {

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { testJobs } from '../../../src/testing/index.ts';
-import { turns } from '../../executor/support/latch.ts';
+import { latch, turns } from '../../executor/support/latch.ts';
 import { aDay, errorOf, fail, given, ignore, type Flow } from './flow.ts';
 import { once } from './saga.ts';
 import { inMemory } from './support.ts';
@@ -9,10 +9,23 @@ const ask = (job: Flow, n: number, options?: typeof once) => job.step(`a:${n}`, 
 const book = (job: Flow, work: () => Promise<unknown>): Promise<unknown> => job.step('c', work);
 const never = () => new Promise<never>(ignore);
 
-async function runPool(job: Flow, items: number, size: number, options?: typeof once): Promise<void> {
+const names = ['a', 'b'] as const;
+const wrapped = async (step: () => Promise<unknown>) => String(await step());
+
+function runPool(job: Flow, items: number, size: number, options?: typeof once): Promise<void> {
+  return poolOf(n => ask(job, n, options), items, size);
+}
+
+async function poolOf(
+  start: (n: number) => Promise<unknown>,
+  items = 5,
+  size = 2,
+  before?: (n: number) => Promise<unknown>,
+): Promise<void> {
   const pool = new Set<Promise<unknown>>();
   for (let n = 1; n <= items; n++) {
-    const step: Promise<unknown> = ask(job, n, options).finally(() => pool.delete(step));
+    if (before) await before(n);
+    const step: Promise<unknown> = start(n).finally(() => pool.delete(step));
     if (pool.add(step).size === size) await Promise.race(pool);
   }
   await Promise.all(pool);
@@ -44,6 +57,23 @@ inMemory(world => {
     ['`Promise.any()` of two steps', job => Promise.any([ask(job, 1), ask(job, 2)])],
     ['a race of a step and a timer', job => Promise.race([ask(job, 1), never()])],
     ['a race of chained steps', job => Promise.race([ask(job, 1).then(String), ask(job, 2).then(String)])],
+    [
+      'a race of chained steps before a step with a suffix',
+      async job => void (await job.step(`b:${await Promise.race([1, 2].map(n => ask(job, n).then(() => n)))}`, ignore)),
+    ],
+    ['a race of async functions', job => Promise.race(names.map(name => wrapped(() => job.step(name, ignore))))],
+    [
+      '`Promise.any()` of async functions',
+      job => Promise.any(names.map(name => wrapped(() => job.step(name, ignore)))),
+    ],
+    [
+      'a race of an async function and a timer',
+      job => Promise.race([wrapped(() => job.step('a', () => turns(20))), turns(2)]),
+    ],
+    [
+      'a race of async functions in a branch',
+      job => job.parallel([() => Promise.race(names.map(name => wrapped(() => job.step(name, ignore))))]),
+    ],
     ['a race before a wait', job => race(job).then(() => job.waitForSignal('go', aDay))],
     [
       'a loop of races with a timer',
@@ -105,6 +135,34 @@ inMemory(world => {
     ['a pool that never fills', job => runPool(job, 1, 2, once)],
     ['a pool that its last step fills', job => runPool(job, 2, 2)],
     ['a pool with one place', job => runPool(job, 3, 1)],
+    ['a pool of chains', job => poolOf(n => ask(job, n).then(() => job.step(`b:${n}`, ignore)))],
+    ['a pool of async functions', job => poolOf(async n => [await ask(job, n), await job.step(`b:${n}`, ignore)])],
+    ['a pool of two kinds of step', job => poolOf(n => (n % 3 ? ask(job, n) : job.step(`b:${n}`, ignore)))],
+    [
+      'a pool that steps feed',
+      job =>
+        poolOf(
+          n => ask(job, n),
+          5,
+          2,
+          n => job.step(`b:${n}`, ignore),
+        ),
+    ],
+    [
+      '`Promise.all()` of async functions',
+      job => Promise.all(names.map(name => wrapped(() => job.step(name, ignore)))),
+    ],
+    [
+      '`Promise.allSettled()` of async functions',
+      job => Promise.allSettled(names.map(name => wrapped(() => job.step(name, ignore)))),
+    ],
+    [
+      'an async function that is awaited later',
+      async job => {
+        const started = wrapped(() => job.step('a', () => turns(9)));
+        return [await job.step('b', ignore), await started];
+      },
+    ],
   ];
 
   test.each(
@@ -112,6 +170,38 @@ inMemory(world => {
   )('%s succeeds (replay: %s)', async (_, replay, first) => {
     expect(await run(first, { replay })).toEqual({ state: 'succeeded', error: undefined, effects: ['booked'] });
   });
+
+  test.each([
+    ['rethrows', (error: unknown) => Promise.reject(error as Error), { code: 'STEP_FAILED' }],
+    ['returns', ignore, { code: 'STEP', step: 'b', message: expect.stringContaining('job.parallel(') }],
+  ])(
+    'a leftover branch of `Promise.all()` begins no step, and the handler compensates and %s',
+    async (_, end, error) => {
+      const calls: string[] = [];
+      const [caught, refusal] = [latch(), latch()];
+      const undo = (job: Flow, n: number) => wrapped(() => job.step(`c:${n}`, () => calls.push('refund')));
+      const pay = async (job: Flow) => {
+        await caught.opened;
+        await job.step('b', () => calls.push('charge')).finally(() => refusal.open());
+      };
+      const compensate = async (job: Flow, failure: unknown) => {
+        caught.open();
+        await refusal.opened;
+        await Promise.all([undo(job, 1), undo(job, 2)]);
+        return end(failure);
+      };
+
+      const result = await run(
+        job =>
+          Promise.all([wrapped(() => job.step('a', () => fail(), once)), pay(job)]).catch((failure: unknown) =>
+            compensate(job, failure),
+          ),
+        { next: async () => {} },
+      );
+
+      expect([result, calls]).toMatchObject([{ state: 'failed', error }, ['refund', 'refund']]);
+    },
+  );
 
   test('a pool whose first step fails is retried', async () => {
     const steps = (job: Flow) => [job.step('a:0', () => fail()), ask(job, 2)];
