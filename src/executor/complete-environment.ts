@@ -1,3 +1,4 @@
+import type { ChangeWatch } from '../core/contracts/executor-environment.ts';
 import type { CompleteEnvironment, HostEnvironment } from '../core/contracts/executor-contract.ts';
 
 /** Supplies the members that an environment without EntityManagers or a pool can omit. */
@@ -21,7 +22,7 @@ export function completeEnvironment<Em>(
       return given.isClosed ?? false;
     },
     beforeClose: listener => given.beforeClose?.(listener) ?? (() => {}),
-    watchCallback: em => given.watchCallback?.(em) ?? { around: async work => ({ value: await work() }), end() {} },
+    watchCallback: em => given.watchCallback?.(em) ?? withoutEntities,
     hasOpenTransaction: em => given.hasOpenTransaction?.(em) ?? false,
     runLazily,
     tenantOf: lazy => (given.tenantOf ? given.tenantOf(lazy) : lazy.isMade && lazy.em !== undefined ? null : []),
@@ -31,3 +32,10 @@ export function completeEnvironment<Em>(
     keepWrites: () => given.keepWrites?.() ?? Promise.resolve(),
   };
 }
+
+const withoutEntities: ChangeWatch = {
+  around: async work => await work(),
+  changes: () => undefined,
+  aroundCommit: commit => commit(() => false),
+  end() {},
+};

@@ -1,6 +1,8 @@
 import { helper, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
 import type { CallbackChanges, ChangeWatch } from '../../core/contracts/executor-environment.ts';
+import { callingAttempt } from '../../core/job/calling-attempt.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { observeSwitches } from '../../core/loops/observe-switches.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { PendingChanges } from '../handlers/pending-changes.ts';
 
@@ -11,8 +13,8 @@ export function watchCallback(em: EntityManager, context: readonly EntityManager
 
 const running = new AsyncVariable<CallbackWatch>();
 
-/** The calls in progress on each EntityManager, and whether two have ever overlapped there. */
-const callsOf = new WeakMap<EntityManager, { readonly active: Set<CallbackWatch>; haveOverlapped: boolean }>();
+/** The calls in progress on each EntityManager. */
+const callsOf = new WeakMap<EntityManager, Set<CallbackWatch>>();
 
 const subscriber: EventSubscriber & { readonly library: string } = {
   // It may be registered on the ORM; see `TransactionSubscriber.library`.
@@ -21,73 +23,81 @@ const subscriber: EventSubscriber & { readonly library: string } = {
   afterTransactionRollback: ({ em }) => running.get()?.rollbacks?.rolledBack(em),
 };
 
-/**
- * Only the time of a change shows who has made it. So beside another call, a change may also come from the code before
- * or after that call, which a retry runs again.
- */
+/** Tells the callback's changes from those of the code before and beside it, which a retry runs again. */
 class CallbackWatch implements ChangeWatch {
-  /** Set while the callback runs. */
+  /** Set once the callback has begun. */
   rollbacks: CaughtRollbacks | undefined;
   readonly #ems: readonly EntityManager[];
-  readonly #calls;
-  readonly #siblings: () => CallbackWatch[];
-  /** The pending changes that aren't the callback's. Undefined unless it runs, and they are known. */
-  #others: PendingChanges[] | undefined;
+  readonly #calls: Set<CallbackWatch>;
+  readonly #enclosing = running.get();
+  /** The pending changes of each EntityManager, when they were last attributed. */
+  #pending: PendingChanges[] = [];
+  /** The entities with pending changes, by who has made them. An entity can be in both. */
+  #own = new Set<object>();
+  #others = new Set<object>();
+  #isDisturbed = false;
 
   constructor(ems: readonly EntityManager[]) {
-    const enclosing = running.get();
     this.#ems = ems;
-    this.#calls = callsOf.getOrInsertComputed(ems[0]!, () => ({ active: new Set(), haveOverlapped: false }));
-    this.#siblings = () => [...this.#calls.active].filter(call => call !== this && call !== enclosing);
-    this.#calls.active.add(this);
-
-    let pending: PendingChanges[] | undefined;
-    for (const sibling of this.#siblings()) {
-      this.#calls.haveOverlapped = true;
-      sibling.#others &&= pending ??= this.#pending();
-    }
+    this.#calls = callsOf.getOrInsertComputed(ems[0]!, () => new Set()).add(this);
   }
 
-  async around<T>(work: () => T | Promise<T>): Promise<{ value: T; changes: CallbackChanges | undefined }> {
+  around<T>(work: () => T | Promise<T>): Promise<T> {
     const [em] = this.#ems;
     em!.getEventManager().registerSubscriber(subscriber);
     this.rollbacks = new CaughtRollbacks(em!);
-    this.#others = this.#pending();
 
-    try {
-      const value = await running.run(this, work);
-      return { value, changes: this.#changes() };
-    } finally {
-      this.rollbacks = this.#others = undefined;
-    }
+    return this.#observe(() => running.run(this, work));
   }
 
-  end(): void {
-    for (const sibling of this.#siblings()) sibling.#others = undefined;
-    this.#calls.active.delete(this);
-  }
-
-  #changes(): CallbackChanges | undefined {
-    const others = this.#others;
+  changes(): CallbackChanges | undefined {
     const leftOver = this.rollbacks!.leftOver();
-    if (others === undefined || leftOver?.isMixed === false) return undefined;
+    if (this.#own.size === 0 || leftOver?.isMixed === false) return undefined;
 
-    const now = this.#pending();
-    const [own, ...ofOtherOrms] = now.map((changes, index) => changes.since(others[index]));
-    const [entity] = [...own!, ...ofOtherOrms.flat()];
+    this.#attribute(false);
+    const [entity] = this.#own;
     if (entity === undefined) return undefined;
 
-    const stillPending = new Set(now[0]!.entities);
+    const ofThisOrm = new Set(this.#pending[0]!.entities);
     const isMixed =
       leftOver !== undefined ||
-      this.#calls.haveOverlapped ||
-      ofOtherOrms.flat().length > 0 ||
-      others[0]!.entities.some(earlier => stillPending.has(earlier));
+      // Its callback could change an entity during the commit.
+      [...this.#calls].some(call => call !== this && call !== this.#enclosing) ||
+      !this.#own.isSubsetOf(ofThisOrm) ||
+      !this.#others.isDisjointFrom(ofThisOrm);
 
     return { entity: helper(entity).__meta.className, isMixed };
   }
 
-  #pending(): PendingChanges[] {
-    return this.#ems.map(em => new PendingChanges(em));
+  aroundCommit(commit: (isDisturbed: () => boolean) => Promise<unknown>): Promise<unknown> {
+    this.#isDisturbed = false;
+    return this.#observe(() => commit(() => this.#isDisturbed));
+  }
+
+  end(): void {
+    this.rollbacks = undefined;
+    this.#calls.delete(this);
+  }
+
+  #observe<T>(work: () => T | Promise<T>): Promise<T> {
+    // Unlike the request context, this also covers a branch that has created its own.
+    const attempt = callingAttempt.get();
+    return observeSwitches(
+      work,
+      () => callingAttempt.get() === attempt,
+      wasInside => this.#attribute(wasInside),
+    );
+  }
+
+  #attribute(isOwn: boolean): void {
+    const now = this.#ems.map(em => new PendingChanges(em));
+    const changed = now.map((changes, index) => changes.since(this.#pending[index]));
+    for (const entity of changed.flat()) (isOwn ? this.#own : this.#others).add(entity);
+
+    const stillPending = new Set(now.flatMap(({ entities }) => entities));
+    this.#own = this.#own.intersection(stillPending);
+    this.#others = this.#others.intersection(stillPending);
+    this.#isDisturbed ||= !isOwn && changed[0]!.length > 0;
+    this.#pending = now;
   }
 }

@@ -88,9 +88,8 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
    * attempt at a time runs `work`; if it ends without a result, for example because its process died, another takes
    * over. If `work` throws, the key is released and the error is rethrown.
    *
-   * Entities that `work` changes in `job.em` commit with the result. A change counts as its own if it is made while
-   * `work` runs, so concurrent code must leave `job.em` alone. If earlier changes are unflushed, or calls overlap, the
-   * changes wait for the handler's flush instead, and a later failure of the attempt or step is permanent.
+   * Entities that `work` changes in `job.em` commit with the result. If other changes are unflushed, or another call
+   * is running, they wait for the handler's flush instead, and a later failure of the attempt or step is permanent.
    *
    * If the process dies after the effect but before the result is stored, the effect is repeated. So also pass the key
    * to the external system, if it accepts one, and add the scope there: `${job.scope}:${key}`.

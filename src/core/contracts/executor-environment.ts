@@ -21,7 +21,11 @@ export interface LazyEm<Em> {
 /** Follows one call of `job.once()`. */
 export interface ChangeWatch {
   /** Runs its callback. */
-  around<T>(work: () => T | Promise<T>): Promise<{ value: T; changes?: CallbackChanges | undefined }>;
+  around<T>(work: () => T | Promise<T>): Promise<T>;
+  /** The callback's changes that are still unflushed. */
+  changes(): CallbackChanges | undefined;
+  /** Runs their commit, which can ask whether other code has changed an entity since it began. */
+  aroundCommit(commit: (isDisturbed: () => boolean) => Promise<unknown>): Promise<unknown>;
   /** Call before the handler continues. */
   end(): void;
 }

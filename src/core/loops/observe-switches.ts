@@ -1,10 +1,10 @@
+import { createHook } from 'node:async_hooks';
 import { promiseHooks } from 'node:v8';
 import { AsyncVariable } from './async-context.ts';
 
 /**
  * Runs `work`, and calls `onSwitch` whenever execution passes between it and related code that runs concurrently, and once
- * at each end. Whatever has changed since the previous call was changed by the side that has just stopped. A callback
- * that is no promise reaction, such as a timer's, counts for the side that ran before it.
+ * at each end. Whatever has changed since the previous call was changed by the side that has just stopped.
  *
  * V8's promise hook slows every promise of the process while it is set, so call this only if there is something to observe.
  *
@@ -22,10 +22,13 @@ export async function observeSwitches<T>(
     if (isInside !== wasInside) onSwitch(wasInside);
     wasInside = isInside;
   };
-  const stop = promiseHooks.onBefore(() => {
+  const before = () => {
     if (inside.get()) enter(true);
     else if (wasInside && isRelated()) enter(false);
-  }) as () => void;
+  };
+  const stop = promiseHooks.onBefore(before) as () => void;
+  // For the callbacks of timers and I/O. It would miss the reactions of promises that exist already.
+  const callbacks = createHook({ before, trackPromises: false }).enable();
 
   try {
     enter(true);
@@ -35,6 +38,7 @@ export async function observeSwitches<T>(
     return await result;
   } finally {
     stop();
+    callbacks.disable();
     enter(false);
   }
 }

@@ -1,7 +1,7 @@
 import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import { AmbientTransactionError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { CallbackChanges, ChangeWatch, LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { ChangeWatch, LazyEm } from '../../core/contracts/executor-environment.ts';
 import { KeyInProgressError, PermanentError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
@@ -20,12 +20,6 @@ export interface OnceParts<Em> {
   readonly clock: Clock;
   readonly events: Pick<EventStream, 'emit'>;
   readonly logger: Logger;
-}
-
-/** The callback's result as JSON, and the entity changes that it has left. */
-interface Done {
-  readonly value: string | null;
-  readonly changes: CallbackChanges | undefined;
 }
 
 type Limits = ReturnType<typeof resolveOnce>;
@@ -78,14 +72,10 @@ export class Once<Em> implements OnceCalls {
 
     this.#runningKeys.add(key);
     const watch = this.#parts.environment.watchCallback(this.#lazy.em);
-    const run = async () => {
-      const done = await this.#work(key, watch, work);
-      if (done.changes?.isMixed) this.#uncommitted.push({ entity: done.changes.entity, isStored });
-      return done;
-    };
+    const onMixed = (entity: string) => void this.#uncommitted.push({ entity, isStored });
 
     try {
-      return storedValue<T>(await this.#valueOf(key, limits, run), key);
+      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed), key);
     } finally {
       watch.end();
       this.#runningKeys.delete(key);
@@ -93,26 +83,31 @@ export class Once<Em> implements OnceCalls {
   }
 
   /** Returns the key's stored result, running `work` if there is none. */
-  async #valueOf(key: string, limits: Limits, work: () => Promise<Done>): Promise<string | null> {
+  async #valueOf(
+    key: string,
+    limits: Limits,
+    work: () => unknown,
+    watch: ChangeWatch,
+    onMixed: (entity: string) => void,
+  ): Promise<string | null> {
     const claim = await this.#claim(key, limits.claimTtlMs);
     if (claim.answer === 'completed') {
       return claim.value;
     }
 
-    const { value, changes } = await work();
-    if (changes === undefined || changes.isMixed) {
-      return this.#store(key, limits, value);
-    }
-
+    const value = await this.#work(key, watch, work);
+    const changes = watch.changes();
     try {
-      await this.#commit(key, limits, value);
-      return value;
+      if (changes?.isMixed === false && (await this.#commit(key, limits, value, watch))) return value;
     } catch (cause) {
       // A flush can't be repeated, because it alters the entities. The result alone keeps a retry from calling again.
-      const error = this.#fail({ kind: 'threw', error: commitError(changes.entity, cause) });
+      const error = this.#fail({ kind: 'threw', error: commitError(changes!.entity, cause) });
       await this.#store(key, limits, value);
       throw error;
     }
+
+    if (changes !== undefined) onMixed(changes.entity);
+    return this.#store(key, limits, value);
   }
 
   /** Claims the key again if the claim was lost before the result was stored. @returns the stored result */
@@ -126,11 +121,22 @@ export class Once<Em> implements OnceCalls {
     return value;
   }
 
-  /** Stores the result and flushes `job.em`, in one transaction. A timeout or cancel doesn't roll that back. */
-  async #commit(key: string, { ttlMs, claimTtlMs }: Limits, value: string | null): Promise<void> {
+  /**
+   * Stores the result and flushes `job.em`, in one transaction. A timeout or cancel doesn't roll that back.
+   *
+   * @returns false if other changes have joined the callback's before it began
+   */
+  async #commit(
+    key: string,
+    { ttlMs, claimTtlMs }: Limits,
+    value: string | null,
+    watch: ChangeWatch,
+  ): Promise<boolean> {
     const { environment, idempotency } = this.#parts;
     const { ref } = this.#run;
-    const complete = async (store: object) => {
+    const complete = (isDisturbed: () => boolean) => async (store: object) => {
+      if (isDisturbed()) throw new Error('Concurrent code has changed an entity during the commit.');
+
       const inside = (store as Pick<OnceParts<Em>, 'idempotency'>).idempotency;
       if ((await inside.completeKey(ref, key, value, this.#timeAfter(ttlMs))) === 'lost') {
         throw new Error('The attempt no longer holds the key.');
@@ -140,7 +146,13 @@ export class Once<Em> implements OnceCalls {
     // Waits out an outage before the flush, which has only one try.
     await this.#persistently(key, () => idempotency.claimKey(ref, key, this.#timeAfter(claimTtlMs)));
     this.#check();
-    await environment.transactional(this.#lazy.em, async () => {}, complete, new AbortController().signal);
+    if (watch.changes()?.isMixed) return false;
+
+    const { signal } = new AbortController();
+    await watch.aroundCommit(isDisturbed =>
+      environment.transactional(this.#lazy.em, async () => {}, complete(isDisturbed), signal),
+    );
+    return true;
   }
 
   async #claim(key: string, claimTtlMs: number) {
@@ -160,7 +172,7 @@ export class Once<Em> implements OnceCalls {
     }
   }
 
-  async #work(key: string, watch: ChangeWatch, work: () => unknown): Promise<Done> {
+  async #work(key: string, watch: ChangeWatch, work: () => unknown): Promise<string | null> {
     try {
       // A handler may still compensate after a cancel. Otherwise an effect begins only if its result can be stored.
       if (!this.#run.wasAborted('cancelled')) {
@@ -168,10 +180,9 @@ export class Once<Em> implements OnceCalls {
         if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
       }
 
-      const { value: returned, changes } = await watch.around(work);
+      const returned = await watch.around(work);
       this.#refuseCutShort();
-      const value = returned === undefined ? null : prepareValue(returned, 'effect').text;
-      return { value, changes };
+      return returned === undefined ? null : prepareValue(returned, 'effect').text;
     } catch (error) {
       await this.#release(key);
       throw error;

@@ -1,7 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
+import { RequestContext } from '@mikro-orm/core';
 import { defineJob, defineWorkflow, type JobOf } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
-import { turns } from '../../executor/support/latch.ts';
+import { latch, turns } from '../../executor/support/latch.ts';
 import { Note } from '../../executor/support/note.entity.ts';
 import { mikroOrmMajor } from '../../support/orm.ts';
 import { fail, hour, ignore } from './flow.ts';
@@ -21,6 +22,21 @@ type Work = (context: Context) => Promise<unknown>;
 
 const append = (note: Note, text = 'paid') => void (note.text += text);
 const pay: Work = ({ once, a }) => once(() => append(a));
+const later = (work: () => unknown) => new Promise(resolve => setImmediate(() => resolve(work())));
+
+/** Runs `other` in the handler while the callback waits. */
+function beside({ once }: Context, other: () => unknown, callback: () => unknown = ignore): Promise<unknown> {
+  const [begun, ended] = [latch(), latch()];
+  const call = once(async () => (begun.open(), await ended.opened, callback()));
+
+  return Promise.all([
+    call,
+    Promise.race([begun.opened, call])
+      .then(other)
+      .then(() => ended.open()),
+  ]);
+}
+
 const clash: Work = ({ once, em, a }) => once(() => (append(a), em.create(Note, { id: 'taken', text: '' })));
 
 forEachDatabase(world => {
@@ -72,6 +88,9 @@ forEachDatabase(world => {
       ['a change of each call in a loop', ({ once, a }) => once(() => append(a, '1'), '1').then(() => once(() => append(a, '2'))), 'a:12 b:', 2],
       ['a change that the callback flushes', ({ once, em, a }) => once(() => (append(a), em.flush())), 'a:paid b:'],
       ['a change before the call', ({ once, a }) => (append(a), once(ignore)), 'a:paid b:'],
+      ['a change in a timer of the callback', ({ once, a }) => once(() => later(() => append(a))), 'a:paid b:'],
+      ['a change beside the call', context => beside(context, () => append(context.a)), 'a:paid b:'],
+      ['a change in a timer beside the call, in its own context', context => beside(context, () => RequestContext.create(context.em, () => later(() => append(context.a)))), 'a:paid b:'],
       ['a change between two calls', ({ once, a }) => once(ignore, '1').then(() => (append(a), once(ignore))), 'a:paid b:', 2],
       ['a change after each of two concurrent calls', ({ once, a, b }) => Promise.all([a, b].map((note, at) => once(() => turns(at * 200), note.id).then(() => append(note)))), 'a:paid b:paid', 2],
     ])('%s is written once, although the attempt fails', async (_, work, notes, calls = 1) => {
@@ -104,6 +123,8 @@ forEachDatabase(world => {
     // prettier-ignore
     describe.each<[string, Work]>([
       ['an earlier change', context => (append(context.b), pay(context))],
+      ['a concurrent change', context => beside(context, () => append(context.b), () => append(context.a))],
+      ['a call that has ended meanwhile', context => beside(context, () => context.once(ignore, 'b').then(() => append(context.b)), () => append(context.a))],
       ['a concurrent call', ({ once, a, b }) => Promise.all([a, b].map(note => once(() => turns(200).then(() => append(note)), note.id)))],
     ])('a change in the callback beside %s', (_, work) => {
       test('is written by the next flush', async () => {
@@ -117,6 +138,32 @@ forEachDatabase(world => {
         expect(result.lastError).toMatch(/had changed an entity Note/);
       });
     });
+  });
+
+  test("a change beside the commit of a callback's changes is not committed with them", async () => {
+    await world.orm.em.fork().insertMany(
+      Note,
+      ['a', 'b'].map(id => ({ id, text: '' })),
+    );
+    const { job } = await world.jobs.submit(plain.create(null));
+    const handler = world.jobs.handler(plain, async ({ em, id, once }) => {
+      const [a, b] = await em.find(Note, ['a', 'b']);
+      const [begun, changed] = [latch(), latch()];
+      const beforeUpdate = () => (begun.open(), changed.opened);
+      em.getEventManager().registerSubscriber({ beforeUpdate });
+      await Promise.all([
+        once(id, { ttl: '1d' }, async () => append(a!)),
+        begun.opened.then(() => (append(b!), changed.open())),
+      ]);
+    });
+
+    await world.drain(handler);
+
+    expect(await world.jobs.get(job.id)).toMatchObject({
+      state: 'failed',
+      lastError: expect.stringContaining('could not be committed'),
+    });
+    expect(await world.orm.em.fork().count(Note, { text: 'paid' })).toBe(0);
   });
 
   test('a failure after a step has committed its mixed changes is retried', async () => {
