@@ -190,7 +190,7 @@ const kafka = without(filesAt('kafka/'), filesAt('kafka/(cluster|security|.*\\.s
 /** These run in Jest's sandbox, with modules of their own. The others share MikroORM and `src`; see `test/support/runner.mjs`. */
 export const isolated = filesAt(
   // These fake timers.
-  'adapter/transaction-boundary',
+  'adapter/(stuck-savepoints|transaction-boundary)',
   'admin/watch-timers',
   'core/waiting',
   'dashboard/page-semaphore',

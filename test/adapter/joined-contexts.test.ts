@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { TransactionPropagation, UniqueConstraintViolationException } from '@mikro-orm/core';
+import { setImmediate } from 'node:timers/promises';
+import { IsolationLevel, TransactionPropagation, UniqueConstraintViolationException } from '@mikro-orm/core';
 import { defineWorkflow } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -80,6 +81,43 @@ forEachDriver(driver => {
       expect([ending, await stored(), await bank.fork().count(Account)]).toEqual(['committed', ['entry'], 1]);
     });
 
+    test('a caught error of its statement spares the transaction', async () => {
+      const { ending } = await run(async em => {
+        await book('entry')(em);
+        await expect(service(own => own.insert(Entry, { id: 'entry' }))).rejects.toThrow(
+          UniqueConstraintViolationException,
+        );
+      });
+
+      expect([ending, await stored()]).toEqual(['committed', ['entry']]);
+    });
+
+    test('a stricter isolation level is refused', async () => {
+      const serializable = Transactional({ isolationLevel: IsolationLevel.SERIALIZABLE });
+      const { ending, error } = await run(() => service(book('entry'), serializable).catch(nothing));
+
+      expect([ending, error]).toMatchObject(['refused', { message: expect.stringContaining('"serializable"') }]);
+    });
+
+    test("after a rollback, a branch of the failed Promise.all() can't call it, unlike a timer", async () => {
+      const rolledBack = gate();
+      const late: Array<Promise<unknown>> = [];
+      const call = async (id: string) => {
+        await rolledBack.promise;
+        await service(book(id));
+      };
+      await run(() => {
+        late.push(call('timer'), call('branch'));
+        return Promise.all([late[1], Promise.reject(declined)]);
+      });
+      rolledBack.resolve();
+      await late[0];
+      await setImmediate();
+
+      await expect(late[1]).rejects.toThrow(/has ended/);
+      expect(await stored()).toEqual(['timer']);
+    });
+
     test('it is undone with the savepoint that calls it', async () => {
       const inner = (id: string) => service(em => book(id)(em).then(() => submit(id)));
       await run(async em => {
@@ -113,6 +151,13 @@ forEachDriver(driver => {
 
       expect([ending, error]).toMatchObject(['refused', { message: expect.stringContaining('changes to Account') }]);
       expect(await run(() => service(em => change(em).then(() => em.clear())))).toEqual({ ending: 'committed' });
+    });
+
+    test("a hook's change after the flush is not taken for an unflushed one", async () => {
+      bank.hooks.afterCreate = ({ entity }) => void (entity instanceof Account && entity.failures++);
+      const open: Work = em => (em.create(Account, { id: 'b', balance: 0, failures: 0 }), em.flush());
+
+      expect(await run(() => service(open))).toEqual({ ending: 'committed' });
     });
 
     test('em.begin() is refused permanently, even if the method catches the error', async () => {
@@ -163,7 +208,6 @@ forEachDriver(driver => {
         ['a statement', em => em.insert(Entry, { id: 'late' })],
         ['a transaction', em => em.transactional(book('late'))],
         ['submit()', () => submit('late')],
-        ['another service', () => service(book('late'))],
       ];
 
       test.each(lateWrites)("doesn't hold the commit, and then writes by itself with %s", async (_, late) => {
@@ -180,6 +224,13 @@ forEachDriver(driver => {
 
         await expect(listener.finish()).rejects.toThrow(/has ended.*@CreateRequestContext/);
         expect(await stored()).toEqual([]);
+      });
+
+      test('can read after a rollback', async () => {
+        const listener = slowListener(em => em.count(Entry));
+        await run(() => listener.start().then(() => Promise.reject(declined)));
+
+        expect(await listener.finish()).toBe(0);
       });
 
       test('can write through a fork after a rollback', async () => {
@@ -214,6 +265,27 @@ forEachDriver(driver => {
         });
 
         expect([await stored(), await bank.fork().count(Account)]).toEqual([['entry'], 2]);
+        await done;
+      });
+
+      test('delays the commit with a transaction that it begins after the outcome', async () => {
+        const begun = gate();
+        let done!: Promise<unknown>;
+        const slow: Work = async em => {
+          await book('first')(em);
+          begun.resolve();
+          for (let query = 0; query < 10; query++) await em.count(Account);
+          await book('second')(em);
+        };
+        await run(async outer => {
+          const subscriber = {
+            beforeTransactionCommit: ({ em }: { em: unknown }) =>
+              em === outer ? ((done = service(slow, Transactional())), begun.promise) : undefined,
+          };
+          outer.getEventManager().registerSubscriber(subscriber);
+        });
+
+        expect(await stored()).toEqual(['first', 'second']);
         await done;
       });
 

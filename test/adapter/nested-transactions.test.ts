@@ -139,6 +139,27 @@ forEachDriver(driver => {
       expect(error).toMatchObject({ message: expect.stringMatching(/Account.*em\.refresh\(\)/), cause: declined });
     });
 
+    test('a rolled-back change is refused with `clear: true` too', async () => {
+      const { ending } = await run(async em => {
+        const account = await load(em);
+        await em.transactional(() => ((account.balance += 10), fail()), { clear: true }).catch(nothing);
+      });
+
+      expect([ending, await bank.account()]).toMatchObject(['refused', { balance: 100 }]);
+    });
+
+    test("another branch's change survives the savepoint's flush and rollback", async () => {
+      await run(async em => {
+        const [account, opened, changed] = [await load(em), gate(), gate()];
+        await Promise.all([
+          failingWith(em, inner => (opened.resolve(), changed.promise.then(() => inner.flush()))),
+          opened.promise.then(() => (account.balance++, changed.resolve())),
+        ]);
+      });
+
+      expect(await bank.account()).toMatchObject({ balance: 101 });
+    });
+
     test('a refreshed entity can be changed again', async () => {
       await run(async em => {
         const account = await load(em);
@@ -166,6 +187,18 @@ forEachDriver(driver => {
   for (const propagation of driver === 'sqlite' ? [] : [REQUIRES_NEW, NOT_SUPPORTED]) {
     const apart = (em: EntityManager, work: Work, clear = false) => em.transactional(work, { propagation, clear });
     const audit: Work = async em => em.create(Entry, { id: 'audit' });
+
+    test(`${propagation} leaves the changes of \`job.em\` to job.transactional()`, async () => {
+      const handler = host.jobs.handler(mail, async job => {
+        (await load(job.em)).balance += 10;
+        await apart(job.em, audit);
+        await job.transactional(fail);
+      });
+      await host.jobs.submit(mail.create({}));
+      await host.jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+      expect([await bank.account(), await bank.entries()]).toMatchObject([{ balance: 100 }, ['audit']]);
+    });
 
     describe.each(['job.transactional()', 'a message'] as const)(`${propagation} in %s`, kind => {
       const run = (work: Work) => bank.run(kind, work);
@@ -198,11 +231,11 @@ forEachDriver(driver => {
           [
             'beside a change',
             (em, account) => {
-              const started = gate();
-              const slow: Work = own => (started.resolve(), dawdle(own).then(() => audit(own)));
+              const [started, changed] = [gate(), gate()];
+              const slow: Work = own => (started.resolve(), changed.promise.then(() => audit(own)));
               return Promise.all([
                 apart(em, slow),
-                started.promise.then(() => em.count(Entry)).then(() => (account.balance += 10)),
+                started.promise.then(() => ((account.balance += 10), changed.resolve())),
               ]);
             },
           ],
@@ -252,11 +285,14 @@ forEachDriver(driver => {
         expect([await bank.account(), await bank.entries()]).toMatchObject([{ failures: 1 }, ['audit']]);
       });
 
-      test('an entity with changes of both transactions is refused', async () => {
+      test.each<[string, (own: EntityManager, account: Account) => unknown]>([
+        ['changes', (_, account) => account.failures++],
+        ['persists', (own, account) => own.persist(account)],
+      ])('a callback that %s an entity with outer changes is refused', async (_, change) => {
         const { ending, error } = await run(async em => {
           const account = await load(em);
           account.balance += 10;
-          await apart(em, async () => account.failures++).catch(nothing);
+          await apart(em, async own => void change(own, account)).catch(nothing);
         });
 
         expect([ending, await bank.account()]).toMatchObject(['refused', { balance: 100, failures: 0 }]);

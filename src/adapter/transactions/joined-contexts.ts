@@ -6,10 +6,13 @@
 import { helper, TransactionContext, TransactionEventBroadcaster, type EntityManager } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { isLeftoverBranch } from '../../core/loops/leftover-branch.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
-import { changedIn, hasUnflushed, removedIn } from '../handlers/pending-changes.ts';
+import { forgottenChange, watchChanges, watchSavepoints } from '../handlers/change-watch.ts';
+import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { interceptFlushes, type SendStatement } from '../patches/intercept-orm.ts';
+import { startingWith } from '../sql/statement-patterns.ts';
 import { joinedContexts } from './state/open-transaction.ts';
 import { assertNoSavepointConflict, trackedCalls } from './state/pending-calls.ts';
 import { isInFlushOf } from './state/running-flushes.ts';
@@ -21,8 +24,12 @@ import {
   type JoinedContext,
   type JoinedContexts,
   type TransactionRecord,
+  type Turn,
 } from './state/transaction-record.ts';
-import { withStatementHook } from './statement-hooks.ts';
+import { withStatementHook, type Statement } from './statement-hooks.ts';
+
+const change = startingWith(/(insert|update|delete|merge|replace|with|call)\b/);
+const libraryTable = /["`]durable_/;
 
 /** Call for each new `TransactionContext`. Returns the function to run in it. */
 export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
@@ -35,7 +42,8 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
   const transaction = current.getTransactionContext<DriverTransaction>();
   const record = joinedContexts.get(current)?.record ?? (transaction && recordOf(transaction));
   const boundary = record?.boundary;
-  if (boundary === undefined || boundary.ending === 'committed') {
+  // A timer or a socket keeps the context in which it was created, but its later callbacks are no part of that work.
+  if (boundary === undefined || boundary.ending === 'committed' || (hasRolledBack(boundary) && !isLeftoverBranch())) {
     return next;
   }
 
@@ -43,10 +51,14 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
     if (fork.isInTransaction()) return next();
 
     const member = ((boundary.contexts ??= new Members(boundary)) as Members).add(fork, record!);
-    const result = withStatementHook(fork, (within, send) => member.send(within, send), next);
+    const result = withStatementHook(fork, (statement, send) => member.send(statement, send), next);
 
     return result instanceof Promise ? (result.then((value: unknown) => (member.returned(), value)) as T) : result;
   };
+}
+
+function hasRolledBack({ ending, isCommitting, record }: Boundary): boolean {
+  return ending === 'rolledBack' || (ending === undefined && !isCommitting && !record.isSavepoint && !record.isOpen);
 }
 
 /** The contexts that have joined one transaction. */
@@ -107,8 +119,6 @@ class Member implements JoinedContext {
   /** The savepoint of the running flush. */
   #flush: DriverTransaction | undefined;
   #running = 0;
-  /** A call has failed, so the changes that remain are no oversight. */
-  #hasFailed = false;
 
   constructor(all: Members, em: EntityManager, joined: TransactionRecord) {
     this.#all = all;
@@ -116,6 +126,8 @@ class Member implements JoinedContext {
     this.#joined = joined;
     joinedContexts.set(em, this);
     this.update();
+    watchChanges(em);
+    watchSavepoints(em);
     interceptFlushes(em, flush => (isInFlushOf(em) ? flush() : this.run(() => this.#flushInSavepoint(flush), flush)));
   }
 
@@ -137,9 +149,6 @@ class Member implements JoinedContext {
     this.#running++;
     try {
       return await call;
-    } catch (error) {
-      this.#hasFailed = true;
-      throw error;
     } finally {
       this.#running--;
       this.#all.calls.delete(call);
@@ -151,9 +160,9 @@ class Member implements JoinedContext {
   /** A transaction flushes for its callback, so the method's author may expect that too. */
   returned(): void {
     const { boundary, phase } = this.#all;
-    if (phase !== 'open' || boundary.ending !== undefined || this.#hasFailed || this.#running > 0) return;
+    if (phase !== 'open' || boundary.ending !== undefined || this.#running > 0) return;
 
-    const [entity] = [...changedIn(this.#em), ...removedIn(this.#em)];
+    const entity = forgottenChange(this.#em);
     if (entity !== undefined && !this.#isRolledBack) {
       boundary.fail(
         new PermanentError(
@@ -164,34 +173,73 @@ class Member implements JoinedContext {
     }
   }
 
-  beforeBegin(): Promise<void> {
-    const refuse = () => {
-      const error = new PermanentError(
-        '`em.begin()` was called in a method with `@CreateRequestContext()`, which shares the transaction of the job, step ' +
-          'or unit of work that called it. Use `em.transactional()`, or `em.fork()` for writes that must survive a rollback.',
+  checkIsolation(level: string | undefined): void {
+    if (level !== undefined && !/^read (un)?committed$/.test(level)) {
+      this.#refuse(
+        `A transaction with the isolation level "${level}" was begun`,
+        'Lock the rows instead, or add `REQUIRES_NEW`',
       );
-      this.#all.boundary.fail(error);
-      return Promise.reject(error);
-    };
-
-    return this.run(refuse, async () => {});
+    }
   }
 
-  async send(transaction: object | undefined, send: SendStatement): Promise<unknown> {
+  beforeBegin(): Promise<void> {
+    const advice = 'Use `em.transactional()`, or `em.fork()` for writes that must survive a rollback';
+    return this.run(
+      async () => this.#refuse('`em.begin()` was called', advice),
+      async () => {},
+    );
+  }
+
+  async send({ sql, isRead, transaction }: Statement, send: SendStatement): Promise<unknown> {
     const { boundary, ended } = this.#all;
     // Without a transaction, the statement is another fork's, unless this one has lost its own for the commit.
     const isOwn = transaction === undefined ? this.#isDetached && ended !== undefined : this.#hasHad(transaction);
     if (!isOwn) return send(transaction);
 
     if (transaction === undefined || boundary.isCommitting) await ended;
+    if (isRead) return this.#read(send);
     if (this.#isRolledBack) throw rolledBackError();
 
-    return send(this.#transaction ?? (this.isAlone ? undefined : this.record.transaction));
+    // The library's own statements are part of a call, which a savepoint waits for.
+    const needsSavepoint = this.#flush === undefined && change.test(sql) && !libraryTable.test(sql);
+    return needsSavepoint
+      ? this.run(
+          () => this.#inSavepoint(send),
+          () => send(this.#transaction),
+        )
+      : send(this.#target);
   }
 
   update(): void {
     const em = this.#em;
     TransactionContext.create(em, () => em.setTransactionContext(this.#transaction));
+  }
+
+  /** A listener that only reads goes on after a rollback. */
+  async #read(send: SendStatement): Promise<unknown> {
+    const outside = () => {
+      let record: TransactionRecord | undefined = this.record;
+      while (record !== undefined && !record.isOpen) record = record.parent;
+      return send(record?.transaction);
+    };
+
+    return this.#isRolledBack
+      ? outside()
+      : send(this.#target).catch((error: unknown) => (this.#isRolledBack ? outside() : Promise.reject(error as Error)));
+  }
+
+  #refuse(what: string, advice: string): never {
+    const error = new PermanentError(
+      `${what} in a method with \`@CreateRequestContext()\`, which shares the transaction of the job, step or unit of ` +
+        `work that called it. ${advice}.`,
+    );
+    this.#all.boundary.fail(error);
+    throw error;
+  }
+
+  /** Where a statement of an operation in progress goes. */
+  get #target(): DriverTransaction | undefined {
+    return this.#transaction ?? (this.isAlone ? undefined : this.record.transaction);
   }
 
   /** After its commit, the testing kit's savepoint leaves the test's transaction. */
@@ -208,7 +256,7 @@ class Member implements JoinedContext {
 
   get #isRolledBack(): boolean {
     const { record } = this;
-    return this.#all.boundary.ending === 'rolledBack' || record.isRolledBack || record.turn?.phase === 'failed';
+    return hasRolledBack(this.#all.boundary) || record.isRolledBack || record.turn?.phase === 'failed';
   }
 
   /** Whether the calling code is part of a call that the commit is waiting for. */
@@ -225,29 +273,37 @@ class Member implements JoinedContext {
     return this.#endedFlushes.has(transaction);
   }
 
-  /** A flush that fails must leave nothing, and spare the transaction, as it would with a transaction of its own. */
+  /** A flush that fails must leave nothing, as it would with a transaction of its own. */
   #flushInSavepoint(flush: () => Promise<void>): Promise<void> {
-    if (!hasUnflushed(this.#em)) {
-      return flush();
-    }
-
-    return inTurn(this.record, ({ transaction }, turn) => {
-      const inSavepoint = async (savepoint: object) => {
-        turn.record = Object.assign(recordOf(savepoint), { turn });
-        this.#flush = savepoint;
+    const inside = async (savepoint: object) => {
+      this.#flush = savepoint;
+      this.update();
+      try {
+        await flush();
+      } finally {
+        this.#endedFlushes.add(savepoint);
+        this.#flush = undefined;
         this.update();
-        try {
-          await flush();
-        } finally {
-          this.#endedFlushes.add(savepoint);
-          this.#flush = undefined;
-          this.update();
-        }
-      };
-      const options = { ctx: transaction, eventBroadcaster: new TransactionEventBroadcaster(this.#em) };
+      }
+    };
 
-      return ormConnectionOf(this.#em).transactional(inSavepoint, options);
-    });
+    return hasUnflushed(this.#em) ? this.#inSavepoint(inside, new TransactionEventBroadcaster(this.#em)) : flush();
+  }
+
+  /** Spares the transaction if `write` fails. A single statement has no transaction in MikroORM, and so emits no events. */
+  #inSavepoint<T>(
+    write: (savepoint: object) => Promise<T>,
+    eventBroadcaster?: TransactionEventBroadcaster,
+  ): Promise<T> {
+    const open = (parent: TransactionRecord, turn: Turn) => {
+      const inside = (savepoint: object) => {
+        turn.record = Object.assign(recordOf(savepoint), { turn, parent });
+        return write(savepoint);
+      };
+      return ormConnectionOf(this.#em).transactional(inside, { ctx: parent.transaction, eventBroadcaster });
+    };
+
+    return inTurn(this.record, open, { isOfListener: true });
   }
 }
 

@@ -1,18 +1,27 @@
 // What the library does around each `em.transactional()` of its ORMs, so that no commit stores half of a nested
 // transaction or loses a sibling.
 import { TransactionPropagation, type EntityManager, type TransactionOptions } from '@mikro-orm/core';
-import { hasOwnChanges, hasUnflushed } from '../handlers/pending-changes.ts';
+import { SavepointConflictError } from '../../core/basics/errors.ts';
+import { isInHandlerOf } from '../handlers/lazy-forks.ts';
+import { hasUnflushed } from '../handlers/pending-changes.ts';
+import { SharedChanges } from '../handlers/shared-changes.ts';
 import { refuseFlushOf } from '../handlers/rolled-back-changes.ts';
 import { interceptOrm, type Callback, type Handle, type TransactionCall } from '../patches/intercept-orm.ts';
 import { runIndependently } from './independent-transactions.ts';
 import { joinIfLeaving } from './joined-contexts.ts';
-import { entitiesOf, reachableFrom } from './state/entity-graph.ts';
+import { isStored } from './state/entity-graph.ts';
 import { joinedContexts } from './state/open-transaction.ts';
 import { followFlush, isInFlushOf } from './state/running-flushes.ts';
 import { inTurn, nestedEnded, placeOf, trackNested } from './state/savepoint-turns.ts';
-import { recordOf, type DriverTransaction, type TransactionRecord } from './state/transaction-record.ts';
-import { watchStatements } from './statement-hooks.ts';
+import {
+  recordOf,
+  type Boundary,
+  type DriverTransaction,
+  type TransactionRecord,
+  type Turn,
+} from './state/transaction-record.ts';
 import { ownSubscriber, type OwnSubscriber } from './state/own-subscribers.ts';
+import { watchStatements } from './statement-hooks.ts';
 
 const { NESTED, NEVER, NOT_SUPPORTED, REQUIRES_NEW } = TransactionPropagation;
 
@@ -51,13 +60,16 @@ function aroundTransactional(
 
   if (propagation === REQUIRES_NEW || propagation === NOT_SUPPORTED) {
     const boundary = record?.boundary;
-    return boundary === undefined
+    return boundary === undefined && (transaction !== undefined || !isInHandlerOf(em))
       ? outermost()
       : runIndependently(call, { outer: em, boundary }, untilNestedEnded(callback), options, handle);
   }
   if (context?.isAlone === false && propagation !== NEVER) {
     // Only a transaction of its own flushes this EntityManager, as `@Transactional()` would without the shared one.
-    const nested = () => inSavepoint(call, context.record, callback, { ...options, propagation: NESTED }, handle);
+    const nested = () => {
+      context.checkIsolation(options.isolationLevel);
+      return inSavepoint(call, context.record, callback, { ...options, propagation: NESTED }, handle, true);
+    };
     return context.run(nested, outermost);
   }
   if (!record?.isOpen || (options.ctx ?? transaction) !== transaction) {
@@ -87,67 +99,66 @@ function inSavepoint(
   callback: Callback,
   options: TransactionOptions,
   handle: Handle,
+  isOfListener = false,
 ): Promise<unknown> {
   const process = call.processTransaction.bind(call);
   call.processTransaction = (em, fork, _, resolved) => {
-    const entities = record.boundary && new SharedEntities(em, fork);
+    const { boundary } = record;
+    const open = (parent: TransactionRecord, turn: Turn) => {
+      const inside: Callback = () => {
+        turn.record = Object.assign(recordOf(fork.getTransactionContext<DriverTransaction>()!), { turn });
+        return untilNestedEnded(callback)(fork);
+      };
+      const run = () => process(em, fork, inside, { ...resolved, ctx: parent.transaction });
+
+      return boundary === undefined ? run() : sharingEntities(em, fork, boundary, run);
+    };
     watchStatements(em);
 
-    return inTurn(
-      record,
-      async (parent, turn) => {
-        const inside: Callback = () => {
-          turn.record = Object.assign(recordOf(fork.getTransactionContext<DriverTransaction>()!), { turn });
-          return untilNestedEnded(callback)(fork);
-        };
-        try {
-          return await process(em, fork, inside, { ...resolved, ctx: parent.transaction });
-        } catch (error) {
-          entities?.rolledBack(error);
-          throw error;
-        }
-      },
-      () => entities?.flushEarlierChanges(),
-    );
+    return inTurn(record, open, { isOfListener, prepare: () => boundary && flushEarlierChanges(em, fork) });
   };
 
   return handle(callback, options);
 }
 
+/** The savepoint would write them otherwise, and its rollback would lose them. */
+async function flushEarlierChanges(parent: EntityManager, fork: EntityManager): Promise<void> {
+  if (!isInFlushOf(parent) && hasUnflushed(fork) && hasUnflushed(parent)) {
+    await parent.getUnitOfWork(false).commit();
+    fork.getUnitOfWork(false).getOrphanRemoveStack().clear();
+  }
+}
+
 /** A savepoint shares its parent's entities, whose values and snapshots a rollback doesn't reset. */
-class SharedEntities {
-  readonly #parent: EntityManager;
-  readonly #fork: EntityManager;
-  readonly #flushed = new Set<object>();
-  #shared: readonly object[] = [];
+async function sharingEntities(
+  parent: EntityManager,
+  fork: EntityManager,
+  boundary: Boundary,
+  run: () => Promise<unknown>,
+): Promise<unknown> {
+  const changes = new SharedChanges(parent);
+  const { own, foreign } = changes;
+  const flushed = new Set<object>();
+  let hasFlushedForeign = false;
 
-  constructor(parent: EntityManager, fork: EntityManager) {
-    this.#parent = parent;
-    this.#fork = fork;
-  }
+  // The savepoint may need a new entity of another branch, for a foreign key.
+  changes.filter(fork, entity => foreign.has(entity) && !own.has(entity) && isStored(entity));
+  const subscriber: OwnSubscriber = {
+    [ownSubscriber]: true,
+    onFlush: ({ uow }) => {
+      const written = uow.getChangeSets().map(({ entity }): object => entity);
+      written.filter(entity => own.has(entity)).forEach(entity => flushed.add(entity));
+      hasFlushedForeign ||= written.some(entity => foreign.has(entity));
+    },
+  };
+  fork.getEventManager().registerSubscriber(subscriber);
 
-  /** The savepoint would write them otherwise, and its rollback would lose them. */
-  async flushEarlierChanges(): Promise<void> {
-    const parent = this.#parent;
-    if (isInFlushOf(parent)) return;
-
-    if (hasUnflushed(parent)) {
-      await parent.getUnitOfWork(false).commit();
-      this.#fork.getUnitOfWork(false).getOrphanRemoveStack().clear();
-    }
-    this.#shared = [...entitiesOf(this.#fork), ...this.#fork.getUnitOfWork(false).getPersistStack()];
-    const subscriber: OwnSubscriber = {
-      [ownSubscriber]: true,
-      onFlush: ({ uow }) => uow.getChangeSets().forEach(({ entity }) => this.#flushed.add(entity as object)),
-    };
-    this.#fork.getEventManager().registerSubscriber(subscriber);
-  }
-
-  rolledBack(cause: unknown): void {
-    const parent = this.#parent;
-    const isAffected = (entity: object) => this.#flushed.has(entity) || hasOwnChanges(parent, entity);
-    const affected = [...reachableFrom(this.#shared)].filter(isAffected);
-
-    refuseFlushOf(parent, affected, cause);
+  try {
+    return await changes.during(run);
+  } catch (error) {
+    refuseFlushOf(parent, [...own, ...flushed], error);
+    if (hasFlushedForeign)
+      boundary.fail(new SavepointConflictError("a change to one of the outer transaction's entities", 'undone'));
+    throw error;
   }
 }

@@ -103,7 +103,7 @@ export class TransactionControlError extends JobsError {
 }
 
 /**
- * A transaction can't commit, because a nested transaction is still running after a wait of 10 s, or because the rollback
+ * A transaction can't commit, because a nested transaction is still running after a wait of 60 s, or because the rollback
  * of a savepoint has undone a write of a parallel branch. A job that gets it fails permanently.
  */
 export class SavepointConflictError extends JobsError {

@@ -154,8 +154,8 @@ export function recordOutcome(
 /** @throws SavepointConflictError if the transaction would commit without a call's write, or with a rolled-back one */
 export function assertNoSavepointConflict(transaction: DriverTransaction): Promise<void> | undefined {
   const record = recordOf(transaction);
-  const { savepointLog: log, hasLostWrite, isJoined } = record.shared;
-  if (hasLostWrite && isJoined) {
+  const { savepointLog: log, hasLostWrite } = record.shared;
+  if (hasLostWrite) {
     return Promise.reject(new SavepointConflictError('a write', 'undone'));
   }
 

@@ -6,34 +6,35 @@ import { nextTurn, settlesWithin } from '../../../core/loops/waiting.ts';
 import { pendingCalls } from './pending-calls.ts';
 import type { Turn, TransactionRecord } from './transaction-record.ts';
 
-/** A write goes ahead after this, because the nested transaction may be waiting for it. */
-const writePatienceMs = 2000;
+/** Another branch goes ahead after this, inside the savepoint, because that may be waiting for it. */
+const branchPatienceMs = 5000;
 /** A commit fails after this, because the nested transaction may be waiting for it. */
-const commitPatienceMs = 10_000;
+const commitPatienceMs = 60_000;
 
 const currentTurn = new AsyncVariable<Turn>();
 
-/**
- * Runs `work`, which opens a savepoint, when no other branch has one open.
- *
- * @param prepare runs first, while other branches can still write
- */
+interface TurnOptions {
+  /** Runs first, while other branches can still write. */
+  readonly prepare?: () => Promise<void> | undefined;
+  /** A listener hardly awaits the code that has called it, so that code is as patient with it as a commit is. */
+  readonly isOfListener?: boolean;
+}
+
+/** Runs `work`, which opens a savepoint, when no other branch has one open. */
 export async function inTurn<T>(
   record: TransactionRecord,
   work: (parent: TransactionRecord, turn: Turn) => Promise<T>,
-  prepare?: () => Promise<void> | undefined,
+  { prepare, isOfListener = false }: TurnOptions = {},
 ): Promise<T> {
   const { turns } = record.shared;
-  for (let other = foreignTurn(record); other !== undefined; other = foreignTurn(record)) await other.ended;
+  let other = foreignTurn(record);
+  for (; other !== undefined && !other.hasForeignWrite; other = foreignTurn(record)) await waitFor(other);
 
   const { promise: ended, resolve } = Promise.withResolvers<void>();
-  const turn: Turn = {
-    root: record.root,
-    parent: turnOfCaller(record) ?? turnAround(record),
-    ended,
-    phase: 'preparing',
-  };
-  const parent = placeOf(record);
+  const enclosing = other ?? turnOfCaller(record) ?? turnAround(record);
+  const patienceMs = isOfListener ? commitPatienceMs : branchPatienceMs;
+  const turn: Turn = { root: record.root, parent: enclosing, ended, patienceMs, phase: 'preparing' };
+  const parent = other?.record ?? placeOf(record);
   turns.push(turn);
   try {
     // Lets the statements that are on their way reach the connection, and the previous sibling's `catch` run.
@@ -84,10 +85,13 @@ function turnAfter(record: TransactionRecord, phases: ReadonlyArray<Turn['phase'
     return undefined;
   }
 
-  return settlesWithin(other.ended, writePatienceMs).then(hasEnded => {
-    other.hasForeignWrite ||= !hasEnded;
-    return turnAfter(record, phases);
-  });
+  return waitFor(other).then(() => turnAfter(record, phases));
+}
+
+async function waitFor(other: Turn): Promise<void> {
+  const hasEnded = await settlesWithin(other.ended, other.patienceMs);
+  // Before its savepoint has begun and after its release, a turn runs no callback that could be waiting.
+  other.hasForeignWrite ||= !hasEnded && other.phase === 'open' && other.record !== undefined;
 }
 
 /** The transaction or savepoint to which the calling code belongs, although it may use an outer one's EntityManager. */

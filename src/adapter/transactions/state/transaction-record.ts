@@ -127,6 +127,8 @@ export interface Turn {
   /** The turn in which it was asked for. */
   readonly parent: Turn | undefined;
   readonly ended: Promise<void>;
+  /** How long other branches wait for it. */
+  readonly patienceMs: number;
   phase: 'preparing' | 'draining' | 'open' | 'released' | 'failed';
   /** Its savepoint, once that has begun. */
   record?: TransactionRecord;
@@ -164,6 +166,8 @@ export interface JoinedContext {
   readonly isAlone: boolean;
   /** Runs one of the two, and makes the commit wait for `inside`. @throws TransactionEndedError after a rollback */
   run<T>(inside: () => Promise<T>, alone: () => Promise<T>): Promise<T>;
+  /** @throws for a level that the transaction can't give a savepoint */
+  checkIsolation(level: string | undefined): void;
   /** @throws while the context is in the transaction */
   beforeBegin(): Promise<void>;
 }
