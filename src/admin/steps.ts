@@ -37,6 +37,8 @@ import {
 import { wantsPayload, type GetOptions } from './jobs/job-lists.ts';
 import { timelineOf, type TimelineEntry } from './timeline.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
+import { PermanentError } from '../core/basics/handler-errors.ts';
+import { hasUndefined, type KeylessEntity } from '../core/job/missing-id.ts';
 
 /** Reads the steps of single jobs, and sends them signals. */
 export interface StepControl {
@@ -50,7 +52,7 @@ export interface StepControl {
    * value again. The result is `timed_out` once a wait with `isLast` has timed out.
    *
    * @param name a key of the definition's `signals`, with an optional suffix: `` `approved:${round}` ``
-   * @param value validated and serialized like a result. If omitted, it is null
+   * @param value validated and serialized like a payload. If omitted, it is null
    * @throws InvalidOptionError before any SQL, for an undeclared signal or an invalid id, name or value; also if the job
    *   has 1,000 unread signals, or its values would exceed 8 MB
    */
@@ -86,12 +88,13 @@ type SignalArgument<Value> = null extends Value ? [value?: Value] : [value: Valu
 
 export function stepControlOf(
   keyOf: (id: string) => JobKey,
-  withStores: WithStores<Pick<ControlStores, 'jobs' | 'events'>>,
+  withStores: WithStores<Pick<ControlStores, 'jobs' | 'events' | 'keyless'>>,
 ): StepControl {
   return {
     signal: (definition: AnyDefinition, id: string, name: string, value?: unknown) => {
-      return withStores('signal()', async ({ jobs, events }) => {
-        const [key, signal] = [keyOf(id), checkedSignal(definition, name, value)];
+      return withStores('signal()', async ({ jobs, events, keyless }) => {
+        const [key, signal] = [keyOf(id), checkedSignal(definition, name, value, keyless)];
+        refuseMissingId(key.id, name, keyless);
         return (signal.isRepeated ? sendNextRound : sendSignal)(jobs.steps, events, key, signal);
       });
     },
@@ -214,7 +217,12 @@ function reportOutcome(outcome: SignalOutcome, events: EventEmitter, key: JobKey
 }
 
 /** @throws InvalidOptionError unless the definition declares the signal, and the value matches its schema */
-export function checkedSignal(definition: AnyDefinition, name: string, value: unknown = null): Signal {
+export function checkedSignal(
+  definition: AnyDefinition,
+  name: string,
+  value: unknown = null,
+  keyless?: KeylessEntity,
+): Signal {
   checkDefinition(definition);
   const listed = listedName(checkedStepName('name', name));
   const signals = hasSteps(definition) ? definition.signals : {};
@@ -228,20 +236,40 @@ export function checkedSignal(definition: AnyDefinition, name: string, value: un
     checkedBy: definition.version,
     isRepeated: isRepeatedSignal(definition, name),
     name,
-    value: signalValueText(name, value, signals[listed]!),
+    value: signalValueText(name, value, signals[listed]!, keyless),
   };
 }
 
 /** The error omits the value, which may be personal data. */
-export function signalValueText(name: string, value: unknown, schema: ResultOption): string {
+export function signalValueText(name: string, value: unknown, schema: ResultOption, keyless?: KeylessEntity): string {
   try {
-    return prepareValue(value, 'signal', schemaOf(schema)).text;
+    return prepareValue(value, 'signal', schemaOf(schema), { keyless }).text;
   } catch (error) {
     const problem = brokenRule(error, 'value');
-    throw new InvalidOptionError('value', "be JSON that matches the signal's schema", undefined, {
-      message: `Invalid value of the signal ${shown(name)}: ${problem}.`,
-    });
+    throw permanent(
+      new InvalidOptionError('value', "be JSON that matches the signal's schema", undefined, {
+        message: `Invalid value of the signal ${shown(name)}: ${problem}.`,
+      }),
+    );
   }
+}
+
+/** Such a signal would reach no job, or no wait. */
+function refuseMissingId(id: string, name: string, keyless: KeylessEntity | undefined): void {
+  const entity = (hasUndefined(id) || hasUndefined(name)) && keyless?.('id');
+  if (entity) {
+    const option = hasUndefined(id) ? 'id' : 'name';
+    throw permanent(
+      new InvalidOptionError(option, "have no id that isn't generated yet", undefined, {
+        message: `The signal's \`${option}\` contains \`undefined\` while a new ${entity} has no primary key. Flush first.`,
+      }),
+    );
+  }
+}
+
+/** Fails a job that sends the signal at once, because a retry would repeat its outside calls. */
+function permanent(error: Error): Error {
+  return Object.assign(error, { cause: new PermanentError('A retry would send the same signal.') });
 }
 
 function tooManySignals(key: JobKey, { name }: Signal): InvalidOptionError {

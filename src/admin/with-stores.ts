@@ -6,6 +6,7 @@ import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.t
 import type { Store } from '../core/contracts/store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
 import type { LimitKeyStore } from '../core/contracts/limits.ts';
+import type { KeylessEntity } from '../core/job/missing-id.ts';
 
 /** The stores that the admin API reads and changes, and the destinations of its events and log entries. */
 export interface ControlStores {
@@ -17,6 +18,8 @@ export interface ControlStores {
   readonly logger: Logger;
   /** This and the following members are absent for the memory store, which has neither messages nor a schema. */
   readonly outbox?: OutboxQueries;
+  /** Knows the caller's new entities. */
+  readonly keyless?: KeylessEntity;
   readonly inbox?: InboxQueries;
   readonly messagingProblems?: Pick<MessagingProblems, 'current'>;
   readonly databaseWatch?: Pick<DatabaseWatch, 'current'> | undefined;

@@ -24,6 +24,7 @@ export function completeEnvironment<Em>(
     beforeClose: listener => given.beforeClose?.(listener) ?? (() => {}),
     watchCallback: em => given.watchCallback?.(em) ?? withoutEntities,
     hasOpenTransaction: em => given.hasOpenTransaction?.(em) ?? false,
+    keylessIn: em => given.keylessIn?.(em) ?? (() => undefined),
     runLazily,
     tenantOf: lazy => (given.tenantOf ? given.tenantOf(lazy) : lazy.isMade && lazy.em !== undefined ? null : []),
     isSameTenant: (first, second) => given.isSameTenant?.(first, second) ?? true,

@@ -108,10 +108,28 @@ describe('an integer beyond 2^53', () => {
     expect([untyped.parse(json), untyped.create(payload).payload]).toEqual([payload, json]);
   });
 
-  test('is a number if JavaScript has written it, unless the schema wants a bigint', () => {
+  test('keeps its type, although JavaScript writes a number with the digits of a bigint', () => {
+    const payload = { id: 1152921504606847000n, wei: -(10n ** 20n), sizes: [2 ** 60, -1e20, 2 ** 53] };
+
+    expect(untyped.parse(untyped.create(payload).payload)).toEqual(payload);
+    expect(untyped.parse('1152921504606847000')).toBe(1152921504606847000n);
+  });
+
+  test("is a number in a step's value that JSON.stringify() has written", () => {
+    expect(storedValue(JSON.stringify({ size: 1e20 }), 's')).toEqual({ size: 1e20 });
+  });
+
+  test('is never turned into another bigint', () => {
+    const { parse } = defineJob({ name: 'a', schema: z.tuple([z.coerce.bigint(), z.number()]) });
+
+    expect(() => parse('[1152921504606847000,100000000000000000000]')).toThrow('does not fit');
+    expect(parse('[1152921504606847001,100000000000000000000]')).toEqual([1152921504606847001n, 1e20]);
+  });
+
+  test('is a number if the schema wants one, and JavaScript may have written it', () => {
     const parse = (schema: z.ZodType) => defineJob({ name: 'a', schema }).parse('1152921504606847000');
 
-    expect([parse(z.number()), parse(z.unknown())]).toEqual([2 ** 60, 2 ** 60]);
+    expect([parse(z.number()), parse(z.unknown())]).toEqual([2 ** 60, 1152921504606847000n]);
     expect([parse(z.bigint()), parse(z.coerce.bigint())]).toEqual([1152921504606847000n, 1152921504606847000n]);
   });
 });
@@ -138,7 +156,8 @@ test('a value is read as it was given, or its lost part is refused by name or th
   await forSeeds(500, random => {
     const tree = aTree(random, 3);
     for (const kind of ['payload', 'result', 'signal', 'cursor', 'transactionalStep', 'effect'] as const) {
-      expect(storedValue(prepareValue(tree, kind).text, 's')).toEqual(tree);
+      const { text } = prepareValue(tree, kind);
+      expect(kind === 'payload' ? untyped.parse(text) : storedValue(text, 's')).toEqual(tree);
     }
 
     const lost = random.oneOf([...lostObjects(), NaN, 1n, new Date(NaN)]);
@@ -163,6 +182,6 @@ function aTree(random: Random, depth: number): unknown {
   }
 
   const number = (random.integer(1, 1e9) / 7) * 10 ** random.integer(-25, 25);
-  const bigint = 10n ** BigInt(random.integer(18, 30)) + 1n;
+  const bigint = 10n ** BigInt(random.integer(18, 30)) + random.oneOf([0n, 1n]);
   return random.oneOf([null, true, number, -number, bigint, -bigint, '', '"~lost":', '\ud800\0', String(bigint)]);
 }

@@ -6,6 +6,7 @@ import { Schedule } from '../../src/core/recurring/schedule.ts';
 import { InvalidOptionError } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { forSeeds, resultOrError, type Random } from '../support/property.ts';
+import { stringifyJson } from '../../src/core/input/parse-json.ts';
 
 describe('a schedule', () => {
   test.each([
@@ -128,7 +129,10 @@ describe("a signal's JSON", () => {
 
     await forSeeds(300, random => {
       const value = aValue(random, 3);
-      expect(parseSignalValue(JSON.stringify(value, null, random.integer(0, 2)))).toEqual({ value, loss: null });
+      const parsed = parseSignalValue(JSON.stringify(value, null, random.integer(0, 2))) as { value: unknown };
+
+      expect(parsed).toMatchObject({ loss: null });
+      expect(stringifyJson(parsed.value)).toBe(JSON.stringify(value));
     });
   });
 

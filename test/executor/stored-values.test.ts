@@ -3,7 +3,15 @@ import { defineEntity, p, RequestContext } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { z } from 'zod';
 import type { WorkflowMethods } from '../../src/core/attempts/step-methods.ts';
-import { defineJob, defineMessage, defineWorkflow, jobEntities, Jobs, type RunningJob } from '../../src/index.ts';
+import {
+  defineJob,
+  defineMessage,
+  defineWorkflow,
+  jobEntities,
+  Jobs,
+  PermanentError,
+  type RunningJob,
+} from '../../src/index.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../support/orm.ts';
 import { forEachStore } from './support/each-store.ts';
 import { Log } from './support/log.ts';
@@ -13,6 +21,8 @@ type Job = RunningJob<unknown, EntityManager> & WorkflowMethods<EntityManager>;
 type Call = (job: Job, work: () => unknown) => Promise<any>;
 
 const flow = defineWorkflow()({ name: 'flow', steps: ['s'] });
+const approval = defineWorkflow()({ name: 'approval', signals: { by: z.object({ id: z.number() }), any: true } });
+const assign = defineJob()({ name: 'assign' });
 const once: Call = (job, work) => job.once('s', { ttl: '1d' }, async () => work());
 const step: Call = (job, work) => job.step('s', work);
 const transactionalStep: Call = (job, work) => job.transactionalStep('s', async () => work());
@@ -86,6 +96,62 @@ forEachStore(app => {
     expect((await app.jobs.get(everything, 'a'))!.result).toEqual([{ id: 1 }, { id: 9007199254740993n }]);
   });
 
+  test.each([once, step, transactionalStep])('a large bigint and a large number keep their types (%#)', async call => {
+    const value = [1800000000000000300n, 1e20];
+
+    expect(await run(call, value, read => expect(read).toEqual(value))).toMatchObject({ state: 'succeeded' });
+  });
+
+  describe.each<[string, (job: Job, name: `s:${string}`, work: () => Promise<void>) => Promise<unknown>]>([
+    ['the key of job.once()', (job, name, work) => job.once(name, { ttl: '1d' }, work)],
+    ["a step's suffix", (job, name, work) => job.step(name, work)],
+  ])('`undefined` in %s', (_, call) => {
+    test.each([
+      ['is refused before the work', {}, { state: 'failed', failureReason: 'permanent_error', calls: 0 }],
+      ['is accepted from the payload', { user: 'undefined' }, { state: 'succeeded', calls: 1 }],
+    ])('%s', async (_, payload, expected) => {
+      let calls = 0;
+      const handler = app.jobs.handler(
+        flow,
+        async job => void (await call(job as never, 's:undefined', async () => void calls++)),
+      );
+      await app.jobs.submit(flow.create(payload, { id: 'a' }));
+
+      await app.executor([handler]).runUntilIdle();
+
+      expect({ ...(await app.jobs.get('a')), calls }).toMatchObject(expected);
+    });
+  });
+
+  test('a stored step keeps a suffix with `undefined`', async () => {
+    const handler = app.jobs.handler(flow, async job => {
+      await job.step('s:undefined', () => {});
+      if (job.attempt === 1) throw new PermanentError('no');
+    });
+    const executor = app.executor([handler]);
+    await app.jobs.submit(flow.create({ user: 'undefined' }, { id: 'a' }));
+    await executor.runUntilIdle();
+
+    await app.jobs.resurrect('a', { repaired: flow.create({}) });
+    await executor.runUntilIdle();
+
+    expect(await app.jobs.get(flow, 'a')).toMatchObject({ state: 'succeeded', payload: {} });
+  });
+
+  test("`undefined` in a schedule's id is refused", async () => {
+    const upsert = app.jobs.recurring.upsert(`report-${undefined}`, { cron: '0 0 * * *', job: assign.create({}) });
+
+    await expect(upsert).rejects.toThrow('flush first');
+  });
+
+  test('a signal with a field that its schema drops is refused', async () => {
+    const user = { id: 1, hash: 'secret' };
+    await app.jobs.submit(approval.create({}, { id: 'a' }));
+
+    await expect(app.jobs.signal(approval, 'a', 'by', user)).rejects.toThrow('the schema drops `hash`');
+    expect(await app.jobs.signal(approval, 'a', 'by', { id: 1 })).toBe('sent');
+  });
+
   test("a payload that a handler's create() refuses fails its job without a retry", async () => {
     await app.jobs.submit(flow.create({}, { id: 'a' }));
 
@@ -96,14 +162,14 @@ forEachStore(app => {
 });
 
 const Ticket = defineEntity({ name: 'Ticket', properties: { id: p.integer().primary(), title: p.string() } });
-const assign = defineJob()({ name: 'assign' });
+const Agent = defineEntity({ name: 'Agent', properties: { id: p.integer().primary() } });
 const opened = defineMessage()({ name: 'opened', key: null });
 
 forEachDriver(driver => {
   let orm: TestOrm;
   let jobs: Jobs;
   beforeAll(async () => {
-    orm = await createOrm(driver, [...jobEntities, Ticket]);
+    orm = await createOrm(driver, [...jobEntities, Ticket, Agent]);
     jobs = new Jobs({ orm, logger: new Log() });
   });
   afterAll(() => dropOrm(orm));
@@ -158,9 +224,83 @@ forEachDriver(driver => {
     expect((await jobs.get(assign, job.id))!.payload).toEqual({ ticketId: ticket.id });
   });
 
+  test.each(ways)("%s refuses such an id as a string, and accepts another entity's optional id", async (_, store) => {
+    const mixed = (em: EntityManager) => ({ agentId: undefined, ticketId: String(newTicket(em).id) });
+
+    await expect(store(mixed)).rejects.toThrow('`ticketId` is undefined while a new Ticket');
+    await store(em => ({ title: newTicket(em, 'unassigned').title, agentId: undefined }));
+  });
+
+  test("an id that isn't generated yet is refused in a key, also if the payload has the same text", async () => {
+    const store = (work: (em: EntityManager, url: string) => Promise<unknown>) =>
+      expect(orm.em.fork().transactional(em => work(em, `t-${newTicket(em).id}`))).rejects.toThrow('a new Ticket');
+
+    await store((em, url) => jobs.stage(em, assign.create({ url }, { id: url })));
+    await store((em, url) => jobs.stage(em, assign.create({ url }, { dedupe: { key: url } })));
+    await store((em, url) => jobs.outbox.add(em, opened.create({ url }, { id: url })));
+    await store((em, url) => jobs.outbox.add(em, { id: url, name: 'raw', version: '1', content: '{}' }));
+    await store((em, url) => jobs.in(em).recurring.upsert(url, { cron: '0 0 * * *', job: assign.create({ url }) }));
+    await store((em, url) => jobs.in(em).signal(approval, url, 'any'));
+    await store((em, url) => jobs.in(em).signal(approval, 'a', `any:${url}`));
+    await store(em => jobs.in(em).signal(approval, 'a', 'any', { ticketId: newTicket(em).id }));
+  });
+
+  describe("a handler's value with an id that isn't generated yet", () => {
+    const opening = defineWorkflow()({ name: 'opening', steps: ['s'], result: true });
+    const fresh = (em: EntityManager) => newTicket(em, 'new');
+    const refusal = expect.stringContaining('undefined while a new Ticket had no primary key');
+
+    async function run(handle: (job: Job) => Promise<unknown>) {
+      await orm.em.fork().nativeDelete(Ticket, { title: 'new' });
+      const { id } = (await jobs.submit(opening.create({}))).job;
+      await jobs
+        .executor({ handlers: [jobs.handler(opening, async job => (await handle(job as never)) ?? null)] })
+        .runUntilIdle();
+      const { state, lastError } = (await jobs.get(id))!;
+
+      return { state, lastError, rows: await orm.em.fork().count(Ticket, { title: 'new' }) };
+    }
+
+    test.each<[string, (job: Job) => Promise<unknown>]>([
+      ["a step's field", job => job.transactionalStep('s', async em => ({ ticketId: fresh(em).id }))],
+      ["a step's list", job => job.transactionalStep('s', async em => ({ ticketIds: [fresh(em).id] }))],
+      ["a step's value", job => job.transactionalStep('s', async em => fresh(em).id)],
+      ["a step's items", job => job.transactionalStep('s', async em => [fresh(em)].map(ticket => ticket.id))],
+      ['a cursor', job => job.iterate('s', { id: 0 }, async em => ({ id: fresh(em).id }))],
+      ['a result', job => job.transactional(async em => ({ ticketId: fresh(em).id }))],
+    ])('is rolled back in %s', async (_, handle) => {
+      expect(await run(handle)).toEqual({ state: 'failed', lastError: refusal, rows: 0 });
+    });
+
+    test.each([step, once])("can't be read after work that has had its effect (%#)", async call => {
+      const handle = async (job: Job) => (await call(job, () => ({ ticketId: fresh(job.em).id }))).ticketId as unknown;
+
+      // A workflow changes entities only in steps.
+      expect(await run(call === step ? handle : job => job.step('s', () => handle(job)))).toMatchObject({
+        state: 'failed',
+        lastError: refusal,
+      });
+    });
+
+    test.each<[string, (em: EntityManager) => Promise<unknown>]>([
+      ['nothing', async em => void fresh(em)],
+      ["another entity's optional id", async em => ({ title: fresh(em).title, agentId: undefined })],
+      [
+        'a flushed id',
+        async em => {
+          const ticket = fresh(em);
+          await em.flush();
+          return ticket.id;
+        },
+      ],
+    ])('is not suspected in a step that returns %s', async (_, work) => {
+      expect(await run(job => job.transactionalStep('s', work))).toMatchObject({ state: 'succeeded', rows: 1 });
+    });
+  });
+
   test('an entity from job.once() is not stored', async () => {
     const { id } = (await jobs.submit(flow.create({}))).job;
-    const load = (job: Job) => once(job, () => job.em.findOneOrFail(Ticket, { title: 'kept' }));
+    const load = (job: Job) => job.once('load', { ttl: '1d' }, () => job.em.findOneOrFail(Ticket, { title: 'kept' }));
     await orm.em.fork().insert(Ticket, { title: 'kept' });
 
     await jobs

@@ -26,8 +26,9 @@ import { recordOf, type DriverTransaction } from '../transactions/state/transact
 import { turnToCall } from '../transactions/state/savepoint-turns.ts';
 import type { CommitWatch } from './commit-watch.ts';
 import { insertInTurn } from './key-turns.ts';
-import { refuseMissingId } from '../transactions/state/missing-id.ts';
+import { keylessIn, refuseMissingId } from '../transactions/state/missing-id.ts';
 import { subscribe } from '../transactions/transaction-lifecycle.ts';
+import { undefinedIdsField, withUndefinedKeys } from '../../core/job/missing-id.ts';
 
 /**
  * Implements `jobs.stage()`: enqueues jobs in the application's open transaction, without flushing the EntityManager.
@@ -164,7 +165,9 @@ function savepointLogEntryOfMessage(id: string, isWritten: boolean): Effect {
   return { subject, key: subject, isWritten };
 }
 
-export type WithTransactionStores = WithStores<Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger'>>;
+export type WithTransactionStores = WithStores<
+  Pick<ControlStores, 'jobs' | 'recurring' | 'events' | 'logger' | 'keyless'>
+>;
 
 /** The answers with which each operation reports a write. */
 const writingAnswers: Readonly<Record<string, readonly unknown[]>> = {
@@ -190,7 +193,10 @@ export function controlInTransaction(callers: CallerDeps, given: EntityManager, 
   const all = recurringControlOf(control.scope, withStores, callers.parts.clock);
   const upsert: typeof all.upsert = (id, options) => {
     return callInTransaction(callers, given, async () => {
-      refuseMissingId(given, 'job', [Object(options?.job) as object]);
+      refuseMissingId(given, 'job', [
+        Object(options?.job) as object,
+        { [undefinedIdsField]: withUndefinedKeys([], [id]) },
+      ]);
       return all.upsert(id, options as never);
     });
   };
@@ -217,7 +223,7 @@ export function storesInTransaction(callers: CallerDeps, given: EntityManager): 
     return queueCall(
       callers,
       em,
-      () => work({ jobs, recurring, events: eventsAfterCommit, logger: parts.logger }),
+      () => work({ jobs, recurring, events: eventsAfterCommit, logger: parts.logger, keyless: keylessIn(em) }),
       answer => effectsOf(operation, answer),
     );
   };

@@ -1,8 +1,9 @@
 import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
-import { rawInteger } from '../input/parse-json.ts';
+import { exactMember, needsExponent } from '../input/parse-json.ts';
 import { byteLength } from '../basics/text.ts';
-import { hidesState, lossOf, markerOf, type Loss } from './lost-values.ts';
+import { hidesState, lossOf, lossOfId, markerOf, type Loss } from './lost-values.ts';
+import { isIdField, type KeylessEntity } from './missing-id.ts';
 
 /** `JSON.stringify` is recursive. It may handle somewhat deeper values, depending on the free call stack. */
 const maxDepth = 1000;
@@ -13,14 +14,18 @@ export interface JsonRules {
   readonly marks?: ((loss: Loss) => boolean) | undefined;
   /** Whether `undefined` in an array, as `Promise.all()` returns it, becomes null. Otherwise it is a loss. */
   readonly allowsEmptyItems?: boolean | undefined;
-  /** Whether a schema decides what a bigint is read as. */
+  /** Whether a schema decides what a bigint is read as, and which fields are optional. */
   readonly hasSchema?: boolean;
+  /** With it, an id that isn't generated yet is a loss. */
+  readonly keyless?: KeylessEntity | undefined;
+  /** Whether the value itself, or each of its items, is an id. */
+  readonly isId?: boolean | undefined;
 }
 
 export interface JsonText {
   text: string;
-  /** The name of the first property such as `id` or `orderId` that is `undefined`. */
-  undefinedId: string | undefined;
+  /** The names of the properties such as `id` or `orderId` that are `undefined` or `'undefined'`. */
+  undefinedIds: string[] | undefined;
 }
 
 /**
@@ -30,8 +35,8 @@ export interface JsonText {
  * @throws InvalidSubmissionError
  */
 export function jsonText(value: unknown, rules: JsonRules): JsonText {
-  const json: JsonText = { text: '', undefinedId: undefined };
-  const isPlain = bytesLeftAfter(value, rules.maxBytes, 0, json) >= 0;
+  const json: JsonText = { text: '', undefinedIds: undefined };
+  const isPlain = bytesLeftAfter(value, rules.maxBytes, 0) >= 0;
   json.text = isPlain ? JSON.stringify(value) : checkedText(value, rules, json);
   if (byteLength(json.text) > rules.maxBytes) throw oversize();
 
@@ -54,9 +59,13 @@ function checkedText(value: unknown, rules: JsonRules, json: JsonText): string {
   try {
     return JSON.stringify(value, function (this: object, key, member: unknown) {
       path.enter(this, key, member);
-      if (member === undefined) noteUndefined(key, json);
+      const field = isUndefinedId(member, rules) ? idFieldOf(this, path, rules) : undefined;
+      if (field !== undefined && !json.undefinedIds?.includes(field)) (json.undefinedIds ??= []).push(field);
 
-      const stored = storedMember(this, key, member, path, rules);
+      const entity = field && rules.keyless?.(field);
+      const stored = entity
+        ? lost(lossOfId(entity), member, path, rules)
+        : storedMember(this, key, member, path, rules);
       path.replace(stored);
       if (!size.add(this, key, stored)) throw oversize();
       return stored;
@@ -73,16 +82,28 @@ function storedMember(holder: object, key: string, member: unknown, path: JsonPa
   if (isOmitted && (isItem ? member === undefined && rules.allowsEmptyItems : path.depth > 1)) return member;
 
   const loss = lossOf(member, Object.getOwnPropertyDescriptor(holder, key)?.value);
-  if (loss === null || (typeof member === 'bigint' && rules.hasSchema)) {
-    return typeof member === 'bigint' ? rawInteger(member) : member;
-  }
+  const isStorable = loss === null || (typeof member === 'bigint' && rules.hasSchema);
+
+  return isStorable ? exactMember(member) : lost(loss, member, path, rules);
+}
+
+function lost(loss: Loss, member: unknown, path: JsonPath, rules: JsonRules): object {
   if (rules.marks?.(loss)) return markerOf(loss, member);
 
   throw new InvalidSubmissionError('payload', `${loss.rule}; ${String(path)} is ${loss.what}${loss.advice ?? ''}`);
 }
 
-function noteUndefined(key: string, json: JsonText): void {
-  if (key === 'id' || key.endsWith('Id') || key.endsWith('_id')) json.undefinedId ??= key;
+/** A schema refuses `undefined` for a required field, but not what `String()` makes of it. */
+function isUndefinedId(member: unknown, { hasSchema }: JsonRules): boolean {
+  return member === 'undefined' || (member === undefined && !hasSchema);
+}
+
+/** The name of the id that the current value is, as a property such as `orderId` or an item of `orderIds`. */
+function idFieldOf(holder: object, path: JsonPath, { isId }: JsonRules): string | undefined {
+  if (isId && path.depth <= 2) return 'id';
+
+  const name = Array.isArray(holder) ? /^(.*)s$/.exec(path.keyAt(-2))?.[1] : path.keyAt(-1);
+  return name !== undefined && isIdField(name) ? name : undefined;
 }
 
 function notSerializable(cause: unknown, path: JsonPath): InvalidSubmissionError {
@@ -126,6 +147,10 @@ class JsonPath {
     return this.#keys.length;
   }
 
+  keyAt(index: number): string {
+    return this.#keys.at(index)!;
+  }
+
   get isCycle(): boolean {
     return this.#values.indexOf(this.#values.at(-1)) < this.#values.length - 1;
   }
@@ -146,12 +171,13 @@ const notPlain = -Infinity;
  * replacer. Runs none of the application's code: a getter, a `toJSON` or a proxy isn't plain, and so still runs only
  * once, when the value is serialized.
  */
-function bytesLeftAfter(value: unknown, bytes: number, depth: number, json: JsonText): number {
+function bytesLeftAfter(value: unknown, bytes: number, depth: number): number {
   if (typeof value === 'string') {
     return bytes - 1 - value.length;
   }
   if (typeof value !== 'object' || value === null) {
-    return value === null || typeof value === 'boolean' || Number.isFinite(value) ? bytes - 1 : notPlain;
+    const isPlainNumber = Number.isFinite(value) && !needsExponent(value as number);
+    return value === null || typeof value === 'boolean' || isPlainNumber ? bytes - 1 : notPlain;
   }
   if (depth === maxPlainDepth || hasProxy(value)) {
     return notPlain;
@@ -160,11 +186,11 @@ function bytesLeftAfter(value: unknown, bytes: number, depth: number, json: Json
     return isPlainDate(value) ? bytes - 20 : notPlain;
   }
   if (Array.isArray(value)) {
-    return afterItems(value, bytes - 1, depth + 1, json);
+    return afterItems(value, bytes - 1, depth + 1);
   }
 
   const isRecord = Object.getPrototypeOf(value) === Object.prototype || isDataInstance(value);
-  return isRecord ? afterProperties(value as Record<string, unknown>, bytes - 1, depth + 1, json) : notPlain;
+  return isRecord ? afterProperties(value as Record<string, unknown>, bytes - 1, depth + 1) : notPlain;
 }
 
 function isDataInstance(value: object): boolean {
@@ -181,15 +207,16 @@ function hasProxy(object: object | null): boolean {
   return types.isProxy(object) || hasProxy(Object.getPrototypeOf(object) as object | null);
 }
 
-function afterItems(items: readonly unknown[], bytes: number, depth: number, json: JsonText): number {
+function afterItems(items: readonly unknown[], bytes: number, depth: number): number {
   for (let index = 0; index < items.length && bytes >= 0; index++) {
-    bytes = hasGetter(items, index) ? notPlain : bytesLeftAfter(items[index], bytes, depth, json);
+    bytes =
+      hasGetter(items, index) || items[index] === 'undefined' ? notPlain : bytesLeftAfter(items[index], bytes, depth);
   }
 
   return bytes;
 }
 
-function afterProperties(object: Record<string, unknown>, bytes: number, depth: number, json: JsonText): number {
+function afterProperties(object: Record<string, unknown>, bytes: number, depth: number): number {
   for (const key in object) {
     if (bytes < 0 || hasGetter(object, key)) {
       return notPlain;
@@ -197,8 +224,8 @@ function afterProperties(object: Record<string, unknown>, bytes: number, depth: 
 
     // An omitted property counts too, or a shared object full of them could be visited without limit.
     const value = object[key];
-    if (value === undefined) noteUndefined(key, json);
-    bytes = value === undefined ? bytes - 1 : bytesLeftAfter(value, bytes - key.length, depth, json);
+    if ((value === undefined || value === 'undefined') && isIdField(key)) return notPlain;
+    bytes = value === undefined ? bytes - 1 : bytesLeftAfter(value, bytes - key.length, depth);
   }
 
   return bytes;

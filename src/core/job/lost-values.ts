@@ -1,5 +1,4 @@
 import { types } from 'node:util';
-import { fitsNumber } from '../input/parse-json.ts';
 
 /** A value that JSON would change or empty, or that must not be stored. */
 export interface Loss {
@@ -38,11 +37,21 @@ export function lossOf(value: unknown, original: unknown): Loss | null {
   return typeof value === 'object' && value !== null ? lossOfObject(value) : lossOfPrimitive(value);
 }
 
+/** @param entity the class of the entity that has no primary key yet */
+export function lossOfId(entity: string): Loss {
+  return {
+    what: `undefined while a new ${entity} had no primary key`,
+    rule: "have no id that isn't generated yet",
+    advice: '. Call `await em.flush()` before you read the id. If the field is optional, omit it or pass null',
+    kind: 'primitive',
+  };
+}
+
 function lossOfPrimitive(value: unknown): Loss | null {
   if (typeof value === 'number' && !Number.isFinite(value)) {
     return { what: String(value), rule: 'contain only finite numbers', kind: 'primitive' };
   }
-  if (typeof value === 'bigint' && fitsNumber(String(value))) {
+  if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) {
     const advice = ' that would be read as a number. Convert it with `String()`';
     return { what: 'a bigint', rule: representable, advice, kind: 'primitive' };
   }

@@ -1,7 +1,7 @@
 import { types } from 'node:util';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
-import { hasLongDigits, parseJson, hasUnsafeNumber } from '../input/parse-json.ts';
+import { ambiguousIntegers, parseJson } from '../input/parse-json.ts';
 import { byteLength, storable } from '../basics/text.ts';
 import { oversize } from './json-text.ts';
 import { describeIssues, valueAt, type StandardResult, type StandardSchema } from './standard-schema.ts';
@@ -110,22 +110,21 @@ export function parsePayload(text: string, schema: StandardSchema | undefined, a
 }
 
 /**
- * 1152921504606847000 is both a 64-bit id and the way in which JavaScript writes 2 ** 60. It is read as a number, unless
- * the schema wants bigints: `BigInt()` would turn that number into another id.
+ * A schema that refuses a bigint gets the number for which other programs and earlier versions write the same digits,
+ * unless it would turn such a number into another bigint.
  */
 function validate(text: string, schema: StandardSchema) {
-  const isShort = !hasLongDigits(text);
-  const input: unknown = isShort ? JSON.parse(text) : parseJson(text);
+  const input = parseJson(text);
   const result = resultOf(schema, input);
-  if (isShort || result === null) return { input, result };
+  const ambiguous = result !== null && result.issues === undefined ? [] : ambiguousIntegers(text);
+  if (ambiguous.length === 0) return { input, result };
 
-  if (hasUnsafeNumber(text) && (result.issues !== undefined || hasBigint(result.value))) {
-    const exact = parseJson(text, true);
-    const second = resultOf(schema, exact);
-    if (second !== null && second.issues === undefined) return { input: exact, result: second };
-  }
+  const withNumbers = parseJson(text, true);
+  const second = resultOf(schema, withNumbers);
+  const rounded = new Set(ambiguous.map(digits => BigInt(Number(digits)))).difference(new Set(ambiguous.map(BigInt)));
+  const isRight = second !== null && second.issues === undefined && !hasAnyOf(second.value, rounded);
 
-  return { input, result };
+  return isRight ? { input: withNumbers, result: second } : { input, result };
 }
 
 /** Null if the schema returns a promise. Checks for `then`, because `instanceof` fails for one from another realm. */
@@ -137,10 +136,10 @@ export function resultOf(schema: StandardSchema, input: unknown): StandardResult
   return null;
 }
 
-function hasBigint(output: unknown): boolean {
+function hasAnyOf(output: unknown, magnitudes: ReadonlySet<bigint>): boolean {
   const values = new Set([output]);
   for (const value of values) {
-    if (typeof value === 'bigint') return true;
+    if (typeof value === 'bigint' && magnitudes.has(value < 0n ? -value : value)) return true;
     if (typeof value !== 'object' || value === null) continue;
 
     const members = types.isMap(value) || types.isSet(value) ? [...value] : Object.values(value);

@@ -1,6 +1,8 @@
 import { describeKey, InvalidOptionError, JobsError } from '../basics/errors.ts';
 import { ResultInvalidError } from '../basics/handler-errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
+import { asExact } from '../input/parse-json.ts';
+import type { KeylessEntity } from './missing-id.ts';
 import { parsePayload } from './payload.ts';
 import { isStandardSchema, type StandardSchema } from './standard-schema.ts';
 import type { JobState } from './states.ts';
@@ -71,6 +73,27 @@ export function resultText(value: unknown, option: ResultOption): string {
   }
 }
 
+/**
+ * Call it before a transaction's flush, which generates the ids. The result is stored after it, and is validated then.
+ *
+ * @throws ResultInvalidError if it has an id that isn't generated yet
+ */
+export function refuseMissingIdIn(value: unknown, option: ResultOption, keyless: KeylessEntity): void {
+  if (keyless('id') === undefined) return;
+
+  let isMissing = false;
+  const noting: KeylessEntity = field => {
+    const entity = keyless(field);
+    isMissing ||= entity !== undefined;
+    return entity;
+  };
+  try {
+    prepareValue(value, 'result', schemaOf(option), { keyless: noting });
+  } catch (error) {
+    if (isMissing) throw new ResultInvalidError(`Invalid result: ${brokenRule(error, 'result')}.`);
+  }
+}
+
 /** Returns the result of a job that has succeeded, as the definition's schema outputs it. @throws NoResultError */
 export function parsedResult(definition: ResultDefinition, key: JobKey, job: StoredResult | undefined): unknown {
   if (job === undefined) {
@@ -89,7 +112,7 @@ export function parsedResult(definition: ResultDefinition, key: JobKey, job: Sto
   }
 
   try {
-    return parsePayload(result, schemaOf(definition.result));
+    return parsePayload(asExact(result), schemaOf(definition.result));
   } catch (error) {
     const why = (error as Error).message.replace('The stored payload', 'the stored one').replace(/\.$/, '');
     throw new NoResultError(key, state, why, { cause: (error as Error).cause });

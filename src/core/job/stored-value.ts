@@ -1,10 +1,11 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { FromJson } from '../basics/from-json.ts';
 import { ResultInvalidError } from '../basics/handler-errors.ts';
-import { parseJson, stringifyJson } from '../input/parse-json.ts';
+import { asExact, markedAsExact, parseJson, stringifyJson } from '../input/parse-json.ts';
 import { droppedFields, withoutFields, type FieldPath } from './dropped-fields.ts';
 import { fieldName, jsonText, type JsonRules } from './json-text.ts';
 import { hasMarker, markerOf, withStandIns } from './lost-values.ts';
+import { returnsMissingId, type KeylessEntity } from './missing-id.ts';
 import { checkAgainstSchema, maxPayloadBytes } from './payload.ts';
 import type { StandardSchema } from './standard-schema.ts';
 
@@ -19,7 +20,7 @@ const rulesOf: Readonly<Record<ValueKind, Rules>> = {
   // Of a job, schedule or message. It is never rewritten, because a subscriber or another release may read any field.
   payload: { dropped: 'refuse' },
   result: { dropped: 'omit' },
-  signal: {},
+  signal: { dropped: 'refuse' },
   cursor: { allowsEmptyItems: true },
   // A refusal rolls the step back, so that a fixed handler can run it again.
   transactionalStep: { allowsEmptyItems: true, marks: ({ kind }) => kind === 'opaque' },
@@ -31,23 +32,53 @@ export interface PreparedValue {
   readonly text: string;
   /** The schema's output; undefined without a schema. */
   readonly output?: unknown;
-  /** Without a schema, the name of a field that may be an id that isn't generated yet. */
-  readonly undefinedId?: string | undefined;
+  /** The names of the fields that may be ids that aren't generated yet. */
+  readonly undefinedIds?: readonly string[] | undefined;
+}
+
+export interface ValueContext {
+  /** Raises the size limit. */
+  readonly extraBytes?: number;
+  /** Knows the entities of the code that has built the value. */
+  readonly keyless?: KeylessEntity | undefined;
+  /** Whether the value itself, or each of its items, is an id. */
+  readonly isId?: boolean;
 }
 
 /**
  * Serializes and validates a value for storage. Every value of the application goes through this function.
  *
- * @param extraBytes raises the size limit
  * @throws InvalidSubmissionError that names the field, except for an `effect`. `brokenRule` restates it for other kinds
  */
-export function prepareValue(value: unknown, kind: ValueKind, schema?: StandardSchema, extraBytes = 0): PreparedValue {
+export function prepareValue(
+  value: unknown,
+  kind: ValueKind,
+  schema?: StandardSchema,
+  context: ValueContext = {},
+): PreparedValue {
+  const prepared = checkedValue(value, kind, schema, context);
+  // A payload may come from any program, so it can't have a mark.
+  return kind === 'payload' ? prepared : { ...prepared, text: markedAsExact(prepared.text) };
+}
+
+/** Serializes what the callback of a step, a page or `job.once()` has returned; null for `undefined`. */
+export function returnedText(value: unknown, callback: unknown, kind: ValueKind, context: ValueContext): string | null {
+  const isId = returnsMissingId(callback, value) && context.keyless?.('id') !== undefined;
+  return value === undefined && !isId ? null : prepareValue(value, kind, undefined, { ...context, isId }).text;
+}
+
+function checkedValue(
+  value: unknown,
+  kind: ValueKind,
+  schema: StandardSchema | undefined,
+  { extraBytes = 0, keyless, isId }: ValueContext,
+): PreparedValue {
   const { dropped, marks, allowsEmptyItems } = rulesOf[kind];
   const maxBytes = maxPayloadBytes + extraBytes;
 
   let json;
   try {
-    json = jsonText(value, { maxBytes, marks, allowsEmptyItems, hasSchema: schema !== undefined });
+    json = jsonText(value, { maxBytes, marks, allowsEmptyItems, keyless, isId, hasSchema: schema !== undefined });
   } catch (error) {
     if (kind !== 'effect') throw error;
 
@@ -57,12 +88,13 @@ export function prepareValue(value: unknown, kind: ValueKind, schema?: StandardS
   }
   if (schema === undefined) return json;
 
-  const { text } = json;
+  const { text, undefinedIds } = json;
   const validated = checkAgainstSchema(text, schema, value);
   const fields = dropped === undefined ? [] : droppedFields(text, schema, validated);
   if (fields.length > 0 && dropped === 'refuse') throw undeclared(fields);
 
-  return { text: fields.length > 0 ? stringifyJson(withoutFields(text, fields)) : text, output: validated.output };
+  const kept = fields.length > 0 ? stringifyJson(withoutFields(text, fields)) : text;
+  return { text: kept, output: validated.output, undefinedIds };
 }
 
 function undeclared(fields: readonly FieldPath[]): InvalidSubmissionError {
@@ -93,14 +125,17 @@ export function brokenRule(error: unknown, subject: 'result' | 'value'): string 
  * @param source the step's name or the key, for that error
  */
 export function storedValue<T>(text: string | null, source: string): FromJson<T> {
-  const value = text === null ? undefined : parseJson(text);
+  const value = text === null ? undefined : parseJson(asExact(text));
   if (text === null || !hasMarker(text)) return value as FromJson<T>;
 
   return withStandIns(value, (what, path) => {
     const part = path.length === 0 ? 'The value' : `${fieldName(path)} in the value`;
+    const advice = what.endsWith('primary key')
+      ? 'Call `await em.flush()` in the callback before you read the id. If the field is optional, omit it or return null'
+      : "Return plain data from the callback, such as an entity's id, `[...set]` or `await response.json()`";
     return new ResultInvalidError(
       `${part} of ${JSON.stringify(source)} can't be read: it was ${what}, so it wasn't stored. The work counts as ` +
-        "done. Return plain data from the callback, such as an entity's id, `[...set]` or `await response.json()`.",
+        `done. ${advice}.`,
     );
   }) as FromJson<T>;
 }

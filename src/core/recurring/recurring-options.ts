@@ -8,6 +8,7 @@ import type { AnyDefinition } from '../job/definition.ts';
 import { scopeHash } from '../job/option-checks.ts';
 import { checkedSubmission, type Submission } from '../job/submission.ts';
 import { checkedMissed, expandCron, Schedule, storedInterval } from './schedule.ts';
+import { refuseMissingValue } from '../job/missing-id.ts';
 
 /** The schedule of a recurring (cron) job, and the job that it creates. */
 export interface RecurringOptions {
@@ -61,6 +62,7 @@ export function upsertOf(
   const { timeZone = 'UTC', missed = 'one', overlap = 'queue', job } = options;
   const cron = cronOf(options);
   const schedule = new Schedule(cron, timeZone);
+  refuseMissingValue('id', key.id, String(job?.payload), 'For a generated id, flush first.');
 
   return {
     ...key,

@@ -7,7 +7,8 @@ import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts
 import type { Logger } from '../../core/basics/logger.ts';
 import type { FromJson } from '../../core/basics/from-json.ts';
 import { resolveOnce, waitForKeyMs, type OnceOptions } from '../../core/attempts/once-options.ts';
-import { prepareValue, storedValue } from '../../core/job/stored-value.ts';
+import { refuseMissingInName } from '../../core/job/missing-id.ts';
+import { returnedText, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
@@ -66,6 +67,8 @@ export class Once<Em> implements OnceCalls {
     const limits = resolveOnce(key, options, work);
     this.#check();
     this.#refuseTransaction();
+    const data = () => [this.#run.attempt.payload, ...(this.#steps?.values ?? [])];
+    refuseMissingInName('The key of `job.once()`', key, data, this.#parts.environment.keylessIn(this.#lazy.em));
     if (this.#runningKeys.has(key)) {
       throw new InvalidOptionError('key', "differ from the keys of this attempt's running `job.once()` calls", key);
     }
@@ -182,7 +185,7 @@ export class Once<Em> implements OnceCalls {
 
       const returned = await watch.around(work);
       this.#refuseCutShort();
-      return returned === undefined ? null : prepareValue(returned, 'effect').text;
+      return returnedText(returned, work, 'effect', { keyless: this.#parts.environment.keylessIn(this.#lazy.em) });
     } catch (error) {
       await this.#release(key);
       throw error;

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { isDeepStrictEqual } from 'node:util';
-import { parseJson } from '../../../src/core/input/parse-json.ts';
+import { parseJson, stringifyJson } from '../../../src/core/input/parse-json.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
 import { InvalidSubmissionError } from '../../../src/core/basics/errors.ts';
 import type { Submission } from '../../../src/core/job/submission.ts';
@@ -11,7 +11,7 @@ const taking = defineJob<unknown>()({ name: 'taking' });
 const doing = defineJob<number>()({ name: 'doing', retry: false });
 
 const written = [
-  ...plainValues.map(([title, value]) => [title, value, JSON.stringify(value)] as const),
+  ...plainValues.map(([title, value]) => [title, value, stringifyJson(value)] as const),
   ...writtenValues,
 ];
 

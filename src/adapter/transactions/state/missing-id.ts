@@ -1,6 +1,6 @@
-import { helper, type EntityManager } from '@mikro-orm/core';
+import { helper, type EntityManager, type EntityMetadata } from '@mikro-orm/core';
 import { InvalidSubmissionError } from '../../../core/basics/errors.ts';
-import { undefinedIdField } from '../../../core/job/missing-id.ts';
+import { undefinedIdsField, type KeylessEntity } from '../../../core/job/missing-id.ts';
 import { InvalidMessageError } from '../../../core/messages/message.ts';
 import { entitiesOf, reachableFrom } from './entity-graph.ts';
 
@@ -11,22 +11,54 @@ import { entitiesOf, reachableFrom } from './entity-graph.ts';
  * @param items submissions or publications
  */
 export function refuseMissingId(em: EntityManager, kind: 'job' | 'message', items: readonly object[]): void {
-  const item = items.find(each => Reflect.get(each, undefinedIdField) !== undefined);
+  const fields = new Set(items.flatMap(each => (Reflect.get(each, undefinedIdsField) as string[] | undefined) ?? []));
   // The call that follows reports an argument that is no EntityManager.
-  const entity = item && typeof em?.getContext === 'function' && entityWithoutKey(em.getContext(false));
-  if (!entity) return;
+  if (fields.size === 0 || typeof em?.getContext !== 'function') return;
+
+  const keyless = keylessIn(em);
+  const field = fields.values().find(each => keyless(each) !== undefined);
+  if (field === undefined) return;
 
   const call = kind === 'job' ? 'jobs.stageAndFlush' : 'jobs.outbox.addAndFlush';
   const rule =
-    `have no id that isn't generated yet; \`${Reflect.get(item, undefinedIdField)}\` is undefined while a new ` +
-    `${helper(entity).__meta.className} has no primary key. Flush before \`create()\`, or write ` +
-    `\`${call}(em, () => definition.create(…))\`. If the field is optional, omit it or pass null`;
+    `have no id that isn't generated yet; \`${field}\` is undefined while a new ${keyless(field)} has no primary key. ` +
+    `Flush before \`create()\`, or write \`${call}(em, () => definition.create(…))\`. If the field is optional, omit ` +
+    'it or pass null';
   throw kind === 'job' ? new InvalidSubmissionError('payload', rule) : new InvalidMessageError('payload', rule);
 }
 
-function entityWithoutKey(em: EntityManager): object | undefined {
+/** Inspects the calling code's EntityManager at the first question. Most values raise none. */
+export function keylessIn(em: EntityManager): KeylessEntity {
+  let keyless: EntityMetadata[] | undefined;
+  const answers = new Map<string, string | undefined>();
+
+  return field =>
+    answers.getOrInsertComputed(field, () => {
+      keyless ??= classesWithoutKey(em.getContext(false));
+      return keyless.find(meta => mayMean(em, field, meta))?.className;
+    });
+}
+
+function classesWithoutKey(em: EntityManager): EntityMetadata[] {
   const roots = [...em.getUnitOfWork(false).getPersistStack(), ...entitiesOf(em)];
-  return reachableFrom(roots)
-    .values()
-    .find(entity => !helper(entity).hasPrimaryKey());
+  const entities = [...reachableFrom(roots)].filter(entity => !helper(entity).hasPrimaryKey());
+
+  return [...new Set(entities.map(entity => helper(entity).__meta))];
+}
+
+/** False only if the field names other classes, directly or through relations, as `couponId` names `Coupon`. */
+function mayMean(em: EntityManager, field: string, meta: EntityMetadata): boolean {
+  const plain = (name: string) => name.replaceAll('_', '').toLowerCase();
+  const [stem, own] = [plain(field).slice(0, -2), plain(meta.className)];
+  if (own.includes(stem) || stem.includes(own)) return true;
+
+  const named = [...em.getMetadata()].flatMap(each => [
+    ...(plain(each.className) === stem ? [each] : []),
+    ...each.relations.filter(({ name }) => plain(name) === stem).map(({ targetMeta }) => targetMeta),
+  ]);
+  const prototype = meta.prototype as object;
+  const isRelated = (other: EntityMetadata | undefined) =>
+    other === undefined || other.root === meta.root || Object.prototype.isPrototypeOf.call(other.prototype, prototype);
+
+  return named.length === 0 || named.some(isRelated);
 }
