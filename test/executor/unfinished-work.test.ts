@@ -39,7 +39,8 @@ const Remote = defineEntity({ name: 'Remote', properties: { id: p.integer().prim
 type Job = RunningJob<object, EntityManager>;
 type Handler = (job: Job) => Promise<unknown>;
 
-const work = defineJob<object>()({ name: 'work' });
+/** A retry that came due would run in a later test. */
+const work = defineJob<object>()({ name: 'work', retry: { base: '10m', cap: '10m', jitter: 0 } });
 const load = (em: EntityManager) => em.findOneOrFail(Account, { name: 'ada' });
 const open = (em: EntityManager, name: string) => em.create(Account, { name, status: 'new', iban: 'DE1' });
 const pay = async (em: EntityManager) => void ((await load(em)).status = 'paid');

@@ -61,8 +61,8 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
     return init({ driverOptions: mikroOrmMajor === 7 ? connection : { connection } });
   }
 
-  async function expectNewSocketsToProbe(): Promise<void> {
-    await until(() => sockets.length > 0);
+  async function expectNewSocketsToProbe(atLeast = 1): Promise<void> {
+    await until(() => sockets.length >= atLeast);
     expect(sockets.splice(0).filter(({ probeInS }) => probeInS > 30)).toEqual([]);
   }
 
@@ -75,7 +75,7 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
   test.each([
     ['in job.transactional()', true],
     ['outside a transaction', false],
-  ])('the settings reach all sockets, also to cancel a statement %s', async (_, inTransaction) => {
+  ])('the settings reach all sessions, also when a statement is cancelled %s', async (_, inTransaction) => {
     const orm = await initAsDocumented();
     await expectNewSocketsToProbe();
 
@@ -95,7 +95,8 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
     });
     await until(async () => !(await isSleeping()));
     await executor.stop();
-    await expectNewSocketsToProbe();
+    // PostgreSQL's cancel request gets no reply, and its socket has a time limit instead of keepalive.
+    await expectNewSocketsToProbe(isMysql(driver) ? 1 : 0);
   });
 
   /** The timer is hidden until the client has acknowledged the last reply. */
