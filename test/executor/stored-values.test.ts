@@ -50,10 +50,12 @@ forEachStore(app => {
     ['job.once()', once],
     ['job.step()', step],
     ['job.transactionalStep()', transactionalStep],
-  ])('%s', (_, call) => {
+  ])('%s', (method, call) => {
     test('is done with a Set, and reading that fails the job, also in a replay', async () => {
+      const source = method === 'job.once()' ? '`job.once()`' : '"s"';
+
       expect(await run(call, { hits: new Set([1]) }, ({ hits }) => hits.size)).toEqual(
-        refused('`hits` in the value of "s" can\'t be read: it was an instance of Set'),
+        refused(`\`hits\` in the value of ${source} can't be read: it was an instance of Set`),
       );
     });
 

@@ -122,9 +122,9 @@ export function brokenRule(error: unknown, subject: 'result' | 'value'): string 
  * Parses the value of a step or of `job.once()`. Reading a part that could not be stored throws a `ResultInvalidError`.
  *
  * @param text null for `undefined`
- * @param source the step's name or the key, for that error
+ * @param step the step's listed name, or null for `job.once()`. A suffix or key may be a secret, so that error has none.
  */
-export function storedValue<T>(text: string | null, source: string): FromJson<T> {
+export function storedValue<T>(text: string | null, step: string | null): FromJson<T> {
   const value = text === null ? undefined : parseJson(asExact(text));
   if (text === null || !hasMarker(text)) return value as FromJson<T>;
 
@@ -133,8 +133,9 @@ export function storedValue<T>(text: string | null, source: string): FromJson<T>
     const advice = what.endsWith('primary key')
       ? 'Call `await em.flush()` in the callback before you read the id. If the field is optional, omit it or return null'
       : "Return plain data from the callback, such as an entity's id, `[...set]` or `await response.json()`";
+    const source = step === null ? '`job.once()`' : `"${step}"`;
     return new ResultInvalidError(
-      `${part} of ${JSON.stringify(source)} can't be read: it was ${what}, so it wasn't stored. The work counts as ` +
+      `${part} of ${source} can't be read: it was ${what}, so it wasn't stored. The work counts as ` +
         `done. ${advice}.`,
     );
   }) as FromJson<T>;

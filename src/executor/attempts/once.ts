@@ -78,7 +78,7 @@ export class Once<Em> implements OnceCalls {
     const onMixed = (entity: string) => void this.#uncommitted.push({ entity, isStored });
 
     try {
-      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed), key);
+      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed), null);
     } finally {
       watch.end();
       this.#runningKeys.delete(key);
