@@ -16,9 +16,7 @@ const running = new AsyncVariable<CallbackWatch>();
 /** The calls in progress on each EntityManager. */
 const callsOf = new WeakMap<EntityManager, Set<CallbackWatch>>();
 
-const subscriber: EventSubscriber & { readonly library: string } = {
-  // It may be registered on the ORM; see `TransactionSubscriber.library`.
-  library: 'mikro-orm-jobs',
+const subscriber: EventSubscriber = {
   beforeTransactionStart: ({ em }) => running.get()?.rollbacks?.started(em),
   afterTransactionRollback: ({ em }) => running.get()?.rollbacks?.rolledBack(em),
 };
