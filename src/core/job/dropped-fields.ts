@@ -24,8 +24,9 @@ export function droppedFields(text: string, schema: StandardSchema, { input, out
 
   const dropped = ignoredOf(missing, text, schema, output);
   // The keys of a record are unbounded.
-  if (dropped.length === 0 && consumed.size < 1000)
+  if (dropped.length === 0 && consumed.size < 1000) {
     missing.slice(0, 1000).forEach(field => consumed.add(nameOf(field)));
+  }
 
   return dropped;
 }
