@@ -32,13 +32,20 @@ export function shareDeclarations(folder: string, entries: readonly string[]): v
   for (const name of names) {
     const file = `./${name}.mjs`;
     const withCommonJs = (applies: (file: string) => boolean) =>
-      texts.get(file)!.replace(specifiers, specifier => (applies(specifier) ? asCommonJs(specifier) : specifier));
+      unindented(
+        texts.get(file)!.replace(specifiers, specifier => (applies(specifier) ? asCommonJs(specifier) : specifier)),
+      );
 
     fs.writeFileSync(`${folder}/${name}.d.cts`, withCommonJs(isOurs));
     if (!isShared(file)) fs.writeFileSync(`${folder}/${name}.d.mts`, withCommonJs(isShared));
     else if (entries.includes(name)) fs.writeFileSync(`${folder}/${name}.d.mts`, `export * from "./${name}.cjs";\n`);
     else fs.rmSync(`${folder}/${name}.d.mts`);
   }
+}
+
+/** Like the code. The indentation inside a doc comment follows its `*`, and so stays. */
+function unindented(text: string): string {
+  return text.replace(/^ +/gm, '');
 }
 
 /** What import and export statements and `import()` types name. Doc comments start with another character. */
