@@ -160,6 +160,17 @@ forEachDriver(driver => {
       expect(await bank.account()).toMatchObject({ balance: 101 });
     });
 
+    test("the savepoint doesn't insert an entity again that the outer changes delete", async () => {
+      await bank.fork().insert(Entry, { id: 'old' });
+      await run(async em => {
+        (await load(em)).balance += 10;
+        em.remove(await em.findOneOrFail(Entry, 'old'));
+        await em.transactional(nothing);
+      });
+
+      expect([await bank.account(), await bank.entries()]).toMatchObject([{ balance: 110 }, []]);
+    });
+
     test('a refreshed entity can be changed again', async () => {
       await run(async em => {
         const account = await load(em);
@@ -309,6 +320,19 @@ forEachDriver(driver => {
       });
     });
   }
+
+  test("job.transactional() doesn't take over a removal that was rolled back", async () => {
+    const handler = host.jobs.handler(mail, async ({ em, transactional }) => {
+      await em.begin();
+      em.remove(await load(em));
+      await em.rollback();
+      await transactional(nothing);
+    });
+    const { job } = await host.jobs.submit(mail.create({}));
+    await host.jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+    expect([await host.jobs.get(job.id), await bank.account()]).toMatchObject([{ state: 'succeeded' }, { id: 'a' }]);
+  });
 
   describe('submit() in a hook of a flush', () => {
     const submit = async () => void (await host.jobs.submit(mail.create({}, { id: 'a' })));

@@ -50,6 +50,12 @@ export function unflushedRefusal(
   return undefined;
 }
 
+/** The pending `remove()` calls, without those that `em.rollback()` has undone. */
+export function intendedRemovals(em: EntityManager): object[] {
+  const watch = watches.get(em);
+  return [...em.getUnitOfWork(false).getRemoveStack()].filter(entity => !watch?.isRolledBackRemoval(entity));
+}
+
 /** An entity with a change that nothing has tried to write, or is writing now. */
 export function forgottenChange(em: EntityManager): object | undefined {
   const watch = watches.get(em);
@@ -86,7 +92,7 @@ class ChangeWatch implements FlushObserver {
 
   firstUnflushed(): object | undefined {
     const removals = this.#em.getUnitOfWork(false).getRemoveStack();
-    for (const entity of removals) if (!this.#rolledBackRemovals?.has(entity)) return entity;
+    for (const entity of removals) if (!this.isRolledBackRemoval(entity)) return entity;
 
     const now = new PendingChanges(this.#em);
     return now.entities.find(
@@ -111,6 +117,10 @@ class ChangeWatch implements FlushObserver {
     // A new entity without a key is in no identity map.
     const shared = new Set(entitiesOf(transaction));
     this.excuse(pending.filter(entity => shared.has(entity) || (isRolledBack && isNew(entity))));
+  }
+
+  isRolledBackRemoval(entity: object): boolean {
+    return this.#rolledBackRemovals?.has(entity) === true;
   }
 
   /** Call after `em.rollback()`. Only `em.begin()` makes the handler's own removals part of a transaction. */

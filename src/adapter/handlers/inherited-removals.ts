@@ -8,6 +8,7 @@ import {
 } from '@mikro-orm/core';
 import { unschedule } from '../patches/entity-state.ts';
 import { entitiesOf, isStored } from '../transactions/state/entity-graph.ts';
+import { intendedRemovals } from './change-watch.ts';
 import { isInHandlerOf } from './lazy-forks.ts';
 import { isRemoved, removedIn } from './pending-changes.ts';
 
@@ -28,7 +29,7 @@ export function followRemovals(parent: EntityManager, transaction: EntityManager
 
 /** Makes a transaction write the `remove()` calls of its parent. By itself, it inherits only the orphans. */
 export function takeOverRemovals(parent: EntityManager, transaction: EntityManager): void {
-  transaction.remove([...parent.getUnitOfWork(false).getRemoveStack()]);
+  transaction.remove(intendedRemovals(parent));
   followRemovals(parent, transaction);
 }
 

@@ -9,7 +9,7 @@ import { refuseFlushOf } from '../handlers/rolled-back-changes.ts';
 import { interceptOrm, type Callback, type Handle, type TransactionCall } from '../patches/intercept-orm.ts';
 import { runIndependently } from './independent-transactions.ts';
 import { joinIfLeaving } from './joined-contexts.ts';
-import { isStored } from './state/entity-graph.ts';
+import { entitiesOf, isStored } from './state/entity-graph.ts';
 import { joinedContexts } from './state/open-transaction.ts';
 import { followFlush, isInFlushOf } from './state/running-flushes.ts';
 import { inTurn, nestedEnded, placeOf, trackNested } from './state/savepoint-turns.ts';
@@ -113,9 +113,14 @@ function inSavepoint(
 
       return boundary === undefined ? run() : sharingEntities(em, fork, boundary, run);
     };
+    const stored = entitiesOf(fork).filter(isStored);
+    const prepare = async () => {
+      if (boundary !== undefined) await flushEarlierChanges(em, fork);
+      dropDeleted(fork, stored);
+    };
     watchStatements(em);
 
-    return inTurn(record, open, { isOfListener, prepare: () => boundary && flushEarlierChanges(em, fork) });
+    return inTurn(record, open, { isOfListener, prepare });
   };
 
   return handle(callback, options);
@@ -125,7 +130,16 @@ function inSavepoint(
 async function flushEarlierChanges(parent: EntityManager, fork: EntityManager): Promise<void> {
   if (!isInFlushOf(parent) && hasUnflushed(fork) && hasUnflushed(parent)) {
     await parent.getUnitOfWork(false).commit();
-    fork.getUnitOfWork(false).getOrphanRemoveStack().clear();
+  }
+}
+
+/** The fork would insert an entity again that was deleted while it waited for its turn. */
+function dropDeleted(fork: EntityManager, stored: readonly object[]): void {
+  const unitOfWork = fork.getUnitOfWork(false);
+  for (const entity of stored.filter(each => !isStored(each))) {
+    unitOfWork.getIdentityMap().delete(entity);
+    unitOfWork.getPersistStack().delete(entity);
+    unitOfWork.getOrphanRemoveStack().delete(entity);
   }
 }
 
