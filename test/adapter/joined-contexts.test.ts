@@ -1,5 +1,4 @@
 import { describe, expect, test } from '@jest/globals';
-import { setImmediate } from 'node:timers/promises';
 import { IsolationLevel, TransactionPropagation, UniqueConstraintViolationException } from '@mikro-orm/core';
 import { defineWorkflow } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
@@ -99,23 +98,20 @@ forEachDriver(driver => {
       expect([ending, error]).toMatchObject(['refused', { message: expect.stringContaining('"serializable"') }]);
     });
 
-    test("after a rollback, a branch of the failed Promise.all() can't call it, unlike a timer", async () => {
+    test("a subscriber of the rollback can call it, but a branch that outlives the rollback can't write", async () => {
       const rolledBack = gate();
-      const late: Array<Promise<unknown>> = [];
-      const call = async (id: string) => {
-        await rolledBack.promise;
-        await service(book(id));
-      };
-      await run(() => {
-        late.push(call('timer'), call('branch'));
-        return Promise.all([late[1], Promise.reject(declined)]);
+      let late!: Promise<unknown>;
+      await run(async outer => {
+        const afterTransactionRollback = async ({ em }: { em: unknown }) =>
+          void (em === outer && (await service(book('noted'))));
+        outer.getEventManager().registerSubscriber({ afterTransactionRollback });
+        late = rolledBack.promise.then(() => service(book('late')));
+        throw declined;
       });
       rolledBack.resolve();
-      await late[0];
-      await setImmediate();
 
-      await expect(late[1]).rejects.toThrow(/has ended/);
-      expect(await stored()).toEqual(['timer']);
+      await expect(late).rejects.toThrow(/has ended/);
+      expect(await stored()).toEqual(['noted']);
     });
 
     test('it is undone with the savepoint that calls it', async () => {

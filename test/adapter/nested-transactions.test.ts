@@ -199,6 +199,20 @@ forEachDriver(driver => {
     const apart = (em: EntityManager, work: Work, clear = false) => em.transactional(work, { propagation, clear });
     const audit: Work = async em => em.create(Entry, { id: 'audit' });
 
+    test(`${propagation} doesn't hide that a handler never flushes its change`, async () => {
+      const handler = host.jobs.handler(mail, async job => {
+        (await load(job.em)).balance += 10;
+        await apart(job.em, own => audit(own).then(() => own.flush()));
+      });
+      const { job } = await host.jobs.submit(mail.create({}));
+      await host.jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+      expect([await host.jobs.get(job.id), await bank.account()]).toMatchObject([
+        { state: 'failed' },
+        { balance: 100 },
+      ]);
+    });
+
     test(`${propagation} leaves the changes of \`job.em\` to job.transactional()`, async () => {
       const handler = host.jobs.handler(mail, async job => {
         (await load(job.em)).balance += 10;

@@ -1,10 +1,11 @@
 // Nested transactions that wait for the branch that waits for them.
-import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { setImmediate } from 'node:timers/promises';
 import { SavepointConflictError } from '../../src/index.ts';
 import { gate } from '../unit-of-work/world.ts';
-import { declined, Entry, nothing, useBank, type Work } from './own-transactions.ts';
+import { drivers } from '../support/orm.ts';
+import { Account, declined, decorators, Entry, nothing, useBank, type Work } from './own-transactions.ts';
 
 const bank = useBank('sqlite');
 const insert: Work = em => em.insert(Entry, { id: 'outer' });
@@ -65,3 +66,42 @@ test('a nested transaction that waits for the commit fails it', async () => {
   await expect(nested).rejects.toThrow();
   expect([error, await bank.entries()]).toEqual([expect.any(SavepointConflictError), []]);
 });
+
+test('a timer that has inherited a rolled-back transaction can call a decorated method a minute later', async () => {
+  const tick = gate();
+  let late!: Promise<unknown>;
+  const call = bank.method(insert, decorators.CreateRequestContext());
+  await bank.host.jobs.unitOfWork
+    .execute(() => ((late = tick.promise.then(call)), Promise.reject(declined)))
+    .catch(nothing);
+  const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 61_000);
+  tick.resolve();
+  await late.finally(() => now.mockRestore());
+
+  expect(await bank.entries()).toEqual(['outer']);
+});
+
+if (drivers.includes('postgresql')) {
+  describe('on postgresql', () => {
+    const server = useBank('postgresql');
+
+    test("a fork's write that waits for a decorated method's lock rolls the transaction back", async () => {
+      const blocked = gate();
+      const send = server.method(async em => {
+        await em.nativeUpdate(Account, 'a', { balance: 0 });
+        const noted = em.fork().nativeUpdate(Account, 'a', { failures: 1 });
+        blocked.resolve();
+        await noted;
+      }, decorators.CreateRequestContext());
+      const ended = server.host.jobs.unitOfWork.execute(send).catch((error: unknown) => error);
+      await blocked.promise;
+      await setImmediate();
+      jest.advanceTimersByTime(30_000);
+
+      expect(await ended).toMatchObject({
+        cause: { code: 'PERMANENT', message: expect.stringContaining('has locked') },
+      });
+      expect(await server.account()).toMatchObject({ balance: 100, failures: 1 });
+    });
+  });
+}

@@ -8,6 +8,7 @@ import {
 } from '@mikro-orm/core';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { changedIn, isChanged, PendingChanges } from './pending-changes.ts';
+import { isLeftToOuter } from './shared-changes.ts';
 import { observeTransactions } from '../patches/intercept-orm.ts';
 import { observeFlushes, type FlushObserver } from '../patches/observe-flushes.ts';
 import { entitiesOf, isNew, isStored } from '../transactions/state/entity-graph.ts';
@@ -111,7 +112,7 @@ class ChangeWatch implements FlushObserver {
   /** Only the entities that the transaction shares with the handler are affected. */
   transactionEnded(transaction: EntityManager, isRolledBack: boolean): void {
     const orphans = isRolledBack ? [...this.#em.getUnitOfWork(false).getOrphanRemoveStack()].filter(isStored) : [];
-    const pending = [...changedIn(this.#em), ...orphans];
+    const pending = [...changedIn(this.#em), ...orphans].filter(entity => !isLeftToOuter(entity));
     if (pending.length === 0) return;
 
     // A new entity without a key is in no identity map.

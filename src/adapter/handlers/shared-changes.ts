@@ -1,8 +1,16 @@
 import { RequestContext, type EntityManager, type UnitOfWork } from '@mikro-orm/core';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { observeSwitches } from '../../core/loops/observe-switches.ts';
 import { skipInFlushes } from '../patches/intercept-orm.ts';
 import { entitiesOf, reachableFrom, type Values } from '../transactions/state/entity-graph.ts';
 import { columnsOf, differences, hasOwnChanges, manyToManyItemsOf } from './pending-changes.ts';
+
+const current = new AsyncVariable<SharedChanges>();
+
+/** Whether the calling code's inner `transactional()` leaves this entity to the outer code. */
+export function isLeftToOuter(entity: object): boolean {
+  return current.get()?.foreign.has(entity) === true;
+}
 
 /**
  * Tells the changes that an inner `transactional()` makes to the outer EntityManager's entities from those of the outer
@@ -26,7 +34,9 @@ export class SharedChanges {
     const request = RequestContext.currentRequestContext();
     const isRelated = () => RequestContext.currentRequestContext() === request;
 
-    return this.#roots().length === 0 ? inner() : observeSwitches(inner, isRelated, this.#switched.bind(this));
+    return this.#roots().length === 0
+      ? inner()
+      : observeSwitches(() => current.run(this, inner), isRelated, this.#switched.bind(this));
   }
 
   /**

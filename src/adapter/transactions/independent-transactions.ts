@@ -16,7 +16,7 @@ import type { Callback, Handle, TransactionCall } from '../patches/intercept-orm
 import { entitiesOf, isNew, isStored, rowKeyOf, targetsOf } from './state/entity-graph.ts';
 import { ownSubscriber, type OwnSubscriber } from './state/own-subscribers.ts';
 import type { Boundary } from './state/transaction-record.ts';
-import { withoutStatementHook } from './statement-hooks.ts';
+import { sendingAs } from './statement-hooks.ts';
 
 /**
  * Runs such a call of a job, step or unit of work, so that it writes only its own changes.
@@ -41,7 +41,8 @@ export async function runIndependently(
     return TransactionContext.create(fork, () => callback(fork));
   };
   try {
-    return await changes.during(() => withoutStatementHook(() => handle(inside, options)));
+    const run = () => handle(inside, options);
+    return await changes.during(() => (boundary === undefined ? run() : sendingAs(outer, { boundary }, run)));
   } catch (error) {
     refuseFlushOf(outer, [...changes.own], error);
     throw error;

@@ -4,15 +4,15 @@
 // Nobody may be awaiting the method, as with an event listener. Its flush in progress delays the commit, and what it
 // begins during the commit waits for the result. After a commit it is on its own, and after a rollback it can't write.
 import { helper, TransactionContext, TransactionEventBroadcaster, type EntityManager } from '@mikro-orm/core';
+import { msBetween, uptime } from '../../core/basics/clock.ts';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
-import { isLeftoverBranch } from '../../core/loops/leftover-branch.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { forgottenChange, watchChanges, watchSavepoints } from '../handlers/change-watch.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { interceptFlushes, type SendStatement } from '../patches/intercept-orm.ts';
-import { startingWith } from '../sql/statement-patterns.ts';
 import { joinedContexts } from './state/open-transaction.ts';
 import { assertNoSavepointConflict, trackedCalls } from './state/pending-calls.ts';
 import { isInFlushOf } from './state/running-flushes.ts';
@@ -26,10 +26,16 @@ import {
   type TransactionRecord,
   type Turn,
 } from './state/transaction-record.ts';
-import { withStatementHook, type Statement } from './statement-hooks.ts';
+import { sendingAs, type Statement } from './statement-hooks.ts';
 
-const change = startingWith(/(insert|update|delete|merge|replace|with|call)\b/);
-const libraryTable = /["`]durable_/;
+/**
+ * Leftover branches and listeners call methods after the rollback, which a retry calls again. But a timer or a socket keeps
+ * the context in which it was created forever, so its later callbacks must work.
+ */
+const refusalMs = 60_000;
+
+/** Set for the subscribers of a rollback, which may record it. */
+export const rollingBack = new AsyncVariable<Boundary>();
 
 /** Call for each new `TransactionContext`. Returns the function to run in it. */
 export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
@@ -42,8 +48,7 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
   const transaction = current.getTransactionContext<DriverTransaction>();
   const record = joinedContexts.get(current)?.record ?? (transaction && recordOf(transaction));
   const boundary = record?.boundary;
-  // A timer or a socket keeps the context in which it was created, but its later callbacks are no part of that work.
-  if (boundary === undefined || boundary.ending === 'committed' || (hasRolledBack(boundary) && !isLeftoverBranch())) {
+  if (boundary === undefined || boundary.ending === 'committed' || isPast(boundary)) {
     return next;
   }
 
@@ -51,10 +56,15 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
     if (fork.isInTransaction()) return next();
 
     const member = ((boundary.contexts ??= new Members(boundary)) as Members).add(fork, record!);
-    const result = withStatementHook(fork, (statement, send) => member.send(statement, send), next);
+    const result = sendingAs(fork, { boundary, hook: member.send.bind(member) }, next);
 
     return result instanceof Promise ? (result.then((value: unknown) => (member.returned(), value)) as T) : result;
   };
+}
+
+function isPast(boundary: Boundary): boolean {
+  const { endedAt } = boundary;
+  return rollingBack.get() === boundary || (endedAt !== undefined && msBetween(endedAt, uptime.now()) > refusalMs);
 }
 
 function hasRolledBack({ ending, isCommitting, record }: Boundary): boolean {
@@ -66,6 +76,7 @@ class Members implements JoinedContexts {
   readonly boundary: Boundary;
   /** The commit first waits for the calls in progress, and then takes the transaction from the EntityManagers. */
   phase: 'open' | 'draining' | 'detached';
+  hasWritten = false;
   readonly calls = new Set<Promise<unknown>>();
   readonly #members = new Set<Member>();
   readonly #ended = Promise.withResolvers<void>();
@@ -145,6 +156,7 @@ class Member implements JoinedContext {
     if (this.#isRolledBack) throw rolledBackError();
 
     const call = inside();
+    this.#all.hasWritten = true;
     this.#all.calls.add(call);
     this.#running++;
     try {
@@ -190,7 +202,7 @@ class Member implements JoinedContext {
     );
   }
 
-  async send({ sql, isRead, transaction }: Statement, send: SendStatement): Promise<unknown> {
+  async send({ isRead, isChange, transaction }: Statement, send: SendStatement): Promise<unknown> {
     const { boundary, ended } = this.#all;
     // Without a transaction, the statement is another fork's, unless this one has lost its own for the commit.
     const isOwn = transaction === undefined ? this.#isDetached && ended !== undefined : this.#hasHad(transaction);
@@ -201,7 +213,7 @@ class Member implements JoinedContext {
     if (this.#isRolledBack) throw rolledBackError();
 
     // The library's own statements are part of a call, which a savepoint waits for.
-    const needsSavepoint = this.#flush === undefined && change.test(sql) && !libraryTable.test(sql);
+    const needsSavepoint = this.#flush === undefined && isChange;
     return needsSavepoint
       ? this.run(
           () => this.#inSavepoint(send),

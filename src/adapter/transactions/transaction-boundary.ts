@@ -1,4 +1,5 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs, TransactionOptions } from '@mikro-orm/core';
+import { uptime } from '../../core/basics/clock.ts';
 import { TransactionRequiredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
@@ -100,6 +101,8 @@ export function guardedTransaction<Em extends EntityManager, T>(
       return result;
     } catch (error) {
       guard.allowRollback();
+      // After a forced rollback, the callback's own error only reports that.
+      if (!guard.record.isOpen && guard.contexts !== undefined) guard.check();
       throw error;
     }
   };
@@ -130,6 +133,7 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
   contexts: JoinedContexts | undefined;
   isCommitting = false;
   ending: Boundary['ending'];
+  endedAt: Boundary['endedAt'];
   readonly #em: EntityManager;
   readonly #kind: TransactionKind;
   #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
@@ -158,6 +162,7 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
 
   end(isCommitted: boolean): void {
     this.ending ??= isCommitted ? 'committed' : 'rolledBack';
+    if (!isCommitted) this.endedAt ??= uptime.now();
     this.contexts?.end();
   }
 

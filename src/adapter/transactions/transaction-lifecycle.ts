@@ -37,6 +37,7 @@ import { assertNoSavepointConflict, pendingCalls, startSavepointLog, throwUnhand
 import { recordOf, type DriverTransaction, type TransactionRecord } from './state/transaction-record.ts';
 import { flushBegins } from './state/running-flushes.ts';
 import { innerTurnEnded, savepointsEnded, turnToWrite } from './state/savepoint-turns.ts';
+import { rollingBack } from './joined-contexts.ts';
 import { observeNestedTransactions } from './nested-transactions.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { refuseRolledBackChanges } from '../handlers/rolled-back-changes.ts';
@@ -55,7 +56,10 @@ export function observeTransactions(em: EntityManager, { mayEndTransaction }: Sq
     // MySQL autocommits after a deadlock. The guard then refuses every statement, COMMIT included, until the rollback.
     ...(mayEndTransaction && { begin: (options, send) => beginGuarded(options, send, mayEndTransaction) }),
     commit: (record, send) => afterInnerWork(record, () => (isMikroOrm7 ? commit(record, send) : send())),
-    ...(isMikroOrm7 && { rollback: aroundRollback }),
+    rollback: (record, send) => {
+      const rollBack = isMikroOrm7 ? () => aroundRollback(record, send) : send;
+      return record.ownBoundary === undefined ? rollBack() : rollingBack.run(record.ownBoundary, rollBack);
+    },
   });
   observeNestedTransactions(em);
 

@@ -7,7 +7,9 @@ import { pendingCalls } from './pending-calls.ts';
 import type { Turn, TransactionRecord } from './transaction-record.ts';
 
 /** Another branch goes ahead after this, inside the savepoint, because that may be waiting for it. */
-const branchPatienceMs = 5000;
+const writePatienceMs = 5000;
+/** Siblings often take turns with slow calls, and rarely wait for each other. */
+const siblingPatienceMs = 30_000;
 /** A commit fails after this, because the nested transaction may be waiting for it. */
 const commitPatienceMs = 60_000;
 
@@ -28,11 +30,14 @@ export async function inTurn<T>(
 ): Promise<T> {
   const { turns } = record.shared;
   let other = foreignTurn(record);
-  for (; other !== undefined && !other.hasForeignWrite; other = foreignTurn(record)) await waitFor(other);
+  for (; other !== undefined && !other.hasForeignSavepoint; other = foreignTurn(record)) {
+    if (await isStuck(other, siblingPatienceMs)) other.hasForeignSavepoint = true;
+  }
+  if (other !== undefined) other.hasForeignWrite = true;
 
   const { promise: ended, resolve } = Promise.withResolvers<void>();
   const enclosing = other ?? turnOfCaller(record) ?? turnAround(record);
-  const patienceMs = isOfListener ? commitPatienceMs : branchPatienceMs;
+  const patienceMs = isOfListener ? commitPatienceMs : writePatienceMs;
   const turn: Turn = { root: record.root, parent: enclosing, ended, patienceMs, phase: 'preparing' };
   const parent = other?.record ?? placeOf(record);
   turns.push(turn);
@@ -85,13 +90,16 @@ function turnAfter(record: TransactionRecord, phases: ReadonlyArray<Turn['phase'
     return undefined;
   }
 
-  return waitFor(other).then(() => turnAfter(record, phases));
+  return isStuck(other, 0).then(goesAhead => {
+    if (goesAhead) other.hasForeignWrite = true;
+    return turnAfter(record, phases);
+  });
 }
 
-async function waitFor(other: Turn): Promise<void> {
-  const hasEnded = await settlesWithin(other.ended, other.patienceMs);
-  // Before its savepoint has begun and after its release, a turn runs no callback that could be waiting.
-  other.hasForeignWrite ||= !hasEnded && other.phase === 'open' && other.record !== undefined;
+/** Waits for a turn. Before its savepoint has begun and after its release, it runs no callback that could be waiting. */
+async function isStuck(other: Turn, atLeastMs: number): Promise<boolean> {
+  const hasEnded = await settlesWithin(other.ended, Math.max(other.patienceMs, atLeastMs));
+  return !hasEnded && other.phase === 'open' && other.record !== undefined;
 }
 
 /** The transaction or savepoint to which the calling code belongs, although it may use an outer one's EntityManager. */
