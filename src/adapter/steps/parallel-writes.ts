@@ -93,8 +93,9 @@ function overwrites({ before, after }: Write, other: Write, property: EntityProp
   if (after instanceof RawQueryFragment || !Utils.equals(other.before, before)) return false;
   if (isCumulative(property)) return true;
 
-  const isExtended = (text: unknown) => typeof text === 'string' && typeof before === 'string' && text.includes(before);
-  return isExtended(after) && (before !== '' || (isExtended(other.after) && other.after !== after));
+  if (typeof before !== 'string' || typeof after !== 'string' || before === '') return false;
+
+  return after.startsWith(before) || after.endsWith(before);
 }
 
 /** Whether a new value usually builds on the old one, unlike a status, a date or a key. */

@@ -95,7 +95,9 @@ forEachDatabase(world => {
   const flow = defineWorkflow<null>()({ name: 'annotate', steps: ['write'] });
 
   test.each([
-    ['', ['x', 'y'], 'failed'],
+    ['', ['reserved', 'charged'], 'succeeded'],
+    ['new', ['renewing', 'renewing'], 'succeeded'],
+    ['log', ['a log', 'b log'], 'failed'],
     ['log', ['log!', 'log!'], 'failed'],
     ['', ['done', 'done'], 'succeeded'],
     ['new', ['paid', 'sent'], 'succeeded'],
