@@ -267,6 +267,14 @@ forEachDriver(driver => {
       ["a step's field", job => job.transactionalStep('s', async em => ({ ticketId: fresh(em).id }))],
       ["a step's list", job => job.transactionalStep('s', async em => ({ ticketIds: [fresh(em).id] }))],
       ["a step's value", job => job.transactionalStep('s', async em => fresh(em).id)],
+      [
+        "a step's variable",
+        job =>
+          job.transactionalStep('s', async em => {
+            const row = em.create(Ticket, { title: 'new' });
+            return row.id;
+          }),
+      ],
       ["a step's items", job => job.transactionalStep('s', async em => [fresh(em)].map(ticket => ticket.id))],
       ['a cursor', job => job.iterate('s', { id: 0 }, async em => ({ id: fresh(em).id }))],
       ['a result', job => job.transactional(async em => ({ ticketId: fresh(em).id }))],
@@ -286,6 +294,15 @@ forEachDriver(driver => {
 
     test.each<[string, (em: EntityManager) => Promise<unknown>]>([
       ['nothing', async em => void fresh(em)],
+      ["a provider's optional id", async em => ({ title: fresh(em).title, refundId: undefined })],
+      [
+        'the id of a response that has none',
+        async em => {
+          const response: { id?: string } = {};
+          fresh(em);
+          return response.id;
+        },
+      ],
       ["another entity's optional id", async em => ({ title: fresh(em).title, agentId: undefined })],
       [
         'a flushed id',

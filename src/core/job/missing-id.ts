@@ -69,13 +69,19 @@ export function refuseMissingInName(
  * Whether a callback has returned `undefined` from a final `entity.id` or `.map(entity => entity.id)`. Only its source
  * tells that from a callback that returns nothing.
  */
-export function returnsMissingId(callback: unknown, value: unknown): boolean {
+export function returnsMissingId(callback: unknown, value: unknown, keyless: KeylessEntity | undefined): boolean {
   const isList = Array.isArray(value) && value.includes(undefined);
   if (value !== undefined && !isList) return false;
 
   const source = String(callback);
-  if (isList) return /=>\s*\w+\.id\);?\s*}?$/.test(source);
+  if (isList) return /=>\s*\w+\.id\);?\s*}?$/.test(source) && keyless?.('id') !== undefined;
 
   const hasOneReturn = source.indexOf('return') === source.lastIndexOf('return');
-  return /[^?]\.id$/.test(source) || (hasOneReturn && /[;{}]\s*return\b[^;]*[^?;]\.id;?\s*}$/.test(source));
+  if (!/[^?]\.id$/.test(source) && !(hasOneReturn && /[;{}]\s*return\b[^;]*[^?;]\.id;?\s*}$/.test(source)))
+    return false;
+
+  // `response.id` counts as a field `responseId`, unless the callback has constructed that object.
+  const name = /(\w*)\.id;?\s*}?$/.exec(source.slice(-200))?.[1] ?? '';
+  const isConstructed = new RegExp(String.raw`\b${name}\s*=\s*(new |[\w.]+\.create\()`).test(source);
+  return keyless?.(isConstructed ? 'id' : `${name}Id`) !== undefined;
 }

@@ -63,7 +63,7 @@ export function prepareValue(
 
 /** Serializes what the callback of a step, a page or `job.once()` has returned; null for `undefined`. */
 export function returnedText(value: unknown, callback: unknown, kind: ValueKind, context: ValueContext): string | null {
-  const isId = returnsMissingId(callback, value) && context.keyless?.('id') !== undefined;
+  const isId = returnsMissingId(callback, value, context.keyless);
   return value === undefined && !isId ? null : prepareValue(value, kind, undefined, { ...context, isId }).text;
 }
 

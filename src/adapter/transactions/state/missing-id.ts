@@ -27,15 +27,20 @@ export function refuseMissingId(em: EntityManager, kind: 'job' | 'message', item
   throw kind === 'job' ? new InvalidSubmissionError('payload', rule) : new InvalidMessageError('payload', rule);
 }
 
+/** For the values of steps, `job.once()` and results. Their work may have had its effect, so only the class's name counts. */
+export function namedKeylessIn(em: EntityManager): KeylessEntity {
+  return keylessIn(em, namesClass);
+}
+
 /** Inspects the calling code's EntityManager at the first question. Most values raise none. */
-export function keylessIn(em: EntityManager): KeylessEntity {
+export function keylessIn(em: EntityManager, means = mayMean): KeylessEntity {
   let keyless: EntityMetadata[] | undefined;
   const answers = new Map<string, string | undefined>();
 
   return field =>
     answers.getOrInsertComputed(field, () => {
       keyless ??= classesWithoutKey(em.getContext(false));
-      return keyless.find(meta => mayMean(em, field, meta))?.className;
+      return keyless.find(meta => means(plain(field).slice(0, -2), meta, em))?.className;
     });
 }
 
@@ -46,11 +51,19 @@ function classesWithoutKey(em: EntityManager): EntityMetadata[] {
   return [...new Set(entities.map(entity => helper(entity).__meta))];
 }
 
+function plain(name: string): string {
+  return name.replaceAll('_', '').toLowerCase();
+}
+
+/** @param stem a field's name without its `Id`. That of `id` is empty, and matches every class */
+function namesClass(stem: string, meta: EntityMetadata): boolean {
+  const own = plain(meta.className);
+  return own.includes(stem) || stem.includes(own);
+}
+
 /** False only if the field names other classes, directly or through relations, as `couponId` names `Coupon`. */
-function mayMean(em: EntityManager, field: string, meta: EntityMetadata): boolean {
-  const plain = (name: string) => name.replaceAll('_', '').toLowerCase();
-  const [stem, own] = [plain(field).slice(0, -2), plain(meta.className)];
-  if (own.includes(stem) || stem.includes(own)) return true;
+function mayMean(stem: string, meta: EntityMetadata, em: EntityManager): boolean {
+  if (namesClass(stem, meta)) return true;
 
   const named = [...em.getMetadata()].flatMap(each => [
     ...(plain(each.className) === stem ? [each] : []),
