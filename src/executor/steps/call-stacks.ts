@@ -1,33 +1,23 @@
 export type Callee = (...args: never[]) => unknown;
 
-/** The code that waits for a step, as V8's async stack shows it. That follows a promise only if it has one reaction. */
-export interface Waiters {
-  /** Whether the handler, or the step's branch of `job.parallel()`, waits for it outside any join. */
-  readonly isBlocking: boolean;
-  /** Whether it runs in a branch of `Promise.all()`. */
-  readonly isJoined: boolean;
-  /** Whether nothing waits for that `Promise.all()`, as when it has rejected. */
-  readonly isLeftOver: boolean;
-}
-
 /** Runs the handler or a branch, and marks its end in the async stacks of its steps. */
 export async function asRootOfSteps<T>(work: () => T | Promise<T>): Promise<T> {
   return await work();
 }
 
-/** Call in an async function that has awaited, and whose promise resolves that of the step. */
-export function currentWaiters(): Waiters {
-  const frames = framesAbove(currentWaiters, 64);
+/**
+ * Whether the handler, or the step's branch of `job.parallel()`, waits for a step outside any join. V8's async stack
+ * follows a promise only if it has one reaction.
+ *
+ * Call in an async function that has awaited, and whose promise resolves that of the step.
+ */
+export function isBlockingStep(): boolean {
+  const frames = framesAbove(isBlockingStep, 64);
   const root = frames.findIndex(frame => frame.getFunctionName() === asRootOfSteps.name);
-  const own = root < 0 ? frames : frames.slice(0, root);
   // `Promise.race()` has no frame.
   const isJoin = (frame: NodeJS.CallSite) => frame.getPromiseIndex() !== null && frame.getFunctionName() !== 'any';
 
-  return {
-    isBlocking: root >= 0 && !own.some(isJoin),
-    isJoined: own.some(frame => frame.isPromiseAll()),
-    isLeftOver: root < 0 && frames.at(-1)?.isPromiseAll() === true,
-  };
+  return root >= 0 && !frames.slice(0, root).some(isJoin);
 }
 
 /** The frames are unformatted, because formatting is slow with source maps. */

@@ -1,6 +1,5 @@
 import { listedName, permanentStepError, type StepError } from '../../core/job/steps.ts';
 import { currentBranch, type Branch } from '../../core/loops/branches.ts';
-import type { Waiters } from './call-stacks.ts';
 import type { StepCall } from './step-calls.ts';
 import type { Combinator } from './step-promise.ts';
 import type { StepSequence } from './step-sequence.ts';
@@ -38,7 +37,7 @@ export class CombinedSteps {
   }
 
   /** Call before a step's work. Code can wait for two steps outside a join only if it races their async functions. */
-  began(call: StepCall, { isBlocking }: Waiters): void {
+  began(call: StepCall, isBlocking: boolean): void {
     this.#begun.add(nameOf(call));
     const raced = this.#newcomers.get(call);
     if (raced !== undefined && !call.observers.isChained) this.#sequence.fail(raceError(raced));

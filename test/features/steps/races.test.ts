@@ -171,37 +171,30 @@ inMemory(world => {
     expect(await run(first, { replay })).toEqual({ state: 'succeeded', error: undefined, effects: ['booked'] });
   });
 
-  test.each([
-    ['rethrows', (error: unknown) => Promise.reject(error as Error), { code: 'STEP_FAILED' }],
-    ['returns', ignore, { code: 'STEP', step: 'b', message: expect.stringContaining('job.parallel(') }],
-  ])(
-    'a leftover branch of `Promise.all()` begins no step, and the handler compensates and %s',
-    async (_, end, error) => {
-      const calls: string[] = [];
-      const [caught, refusal] = [latch(), latch()];
-      const undo = (job: Flow, n: number) => wrapped(() => job.step(`c:${n}`, () => calls.push('refund')));
-      const pay = async (job: Flow) => {
-        await caught.opened;
-        await job.step('b', () => calls.push('charge')).finally(() => refusal.open());
-      };
-      const compensate = async (job: Flow, failure: unknown) => {
-        caught.open();
-        await refusal.opened;
-        await Promise.all([undo(job, 1), undo(job, 2)]);
-        return end(failure);
-      };
+  test('branches of a `Promise.all()` that is awaited later each compensate for their own failure', async () => {
+    const calls: string[] = [];
+    const released = latch();
+    const pay = async (job: Flow, n: number) => {
+      try {
+        await job.step(`a:${n}`, () => (n === 1 ? fail() : n), once);
+      } catch {
+        return await job.step(`c:${n}`, () => calls.push('release')).finally(() => released.open());
+      }
+      await released.opened;
+      return await job.step(`b:${n}`, () => calls.push('ship'));
+    };
 
-      const result = await run(
-        job =>
-          Promise.all([wrapped(() => job.step('a', () => fail(), once)), pay(job)]).catch((failure: unknown) =>
-            compensate(job, failure),
-          ),
-        { next: async () => {} },
-      );
+    const result = await run(
+      async job => {
+        const all = Promise.all([pay(job, 1), pay(job, 2)]);
+        await released.opened;
+        await all;
+      },
+      { next: async () => {} },
+    );
 
-      expect([result, calls]).toMatchObject([{ state: 'failed', error }, ['refund', 'refund']]);
-    },
-  );
+    expect([result, calls]).toMatchObject([{ state: 'succeeded' }, ['release', 'ship']]);
+  });
 
   test('a pool whose first step fails is retried', async () => {
     const steps = (job: Flow) => [job.step('a:0', () => fail()), ask(job, 2)];
