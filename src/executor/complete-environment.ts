@@ -37,6 +37,6 @@ export function completeEnvironment<Em>(
 const withoutEntities: ChangeWatch = {
   around: async work => await work(),
   changes: () => undefined,
-  aroundCommit: commit => commit(() => false),
+  aroundCommit: async commit => void (await commit(() => {})),
   end() {},
 };

@@ -184,6 +184,10 @@ export class PendingChanges {
     return [...this.#states.keys()];
   }
 
+  has(entity: object): boolean {
+    return this.#states.has(entity);
+  }
+
   /** The entities that were changed, or changed again, after `earlier`. */
   since(earlier: PendingChanges | undefined): object[] {
     return this.entities.filter(entity => this.hasChangedSince(entity, earlier));

@@ -24,8 +24,14 @@ export interface ChangeWatch {
   around<T>(work: () => T | Promise<T>): Promise<T>;
   /** The callback's changes that are still unflushed. */
   changes(): CallbackChanges | undefined;
-  /** Runs their commit, which can ask whether other code has changed an entity since it began. */
-  aroundCommit(commit: (isDisturbed: () => boolean) => Promise<unknown>): Promise<unknown>;
+  /**
+   * Runs their commit, which calls `select` with its transaction's EntityManager to leave other changes pending.
+   *
+   * @returns the changes that have become mixed meanwhile, and weren't written
+   */
+  aroundCommit(
+    commit: (select: (transaction: unknown) => void) => Promise<unknown>,
+  ): Promise<CallbackChanges | undefined>;
   /** Call before the handler continues. */
   end(): void;
 }
@@ -34,8 +40,8 @@ export interface ChangeWatch {
 export interface CallbackChanges {
   /** The class of a changed entity. */
   readonly entity: string;
-  /** Whether a flush would also write changes that aren't the callback's, or would miss some that are. */
-  readonly isMixed: boolean;
+  /** Null if they can commit alone. Otherwise they are mixed with others, and this tells whether a flush has written them. */
+  readonly isWritten: (() => boolean) | null;
 }
 
 /**

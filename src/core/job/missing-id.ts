@@ -77,8 +77,9 @@ export function returnsMissingId(callback: unknown, value: unknown, keyless: Key
   if (isList) return /=>\s*\w+\.id\);?\s*}?$/.test(source) && keyless?.('id') !== undefined;
 
   const hasOneReturn = source.indexOf('return') === source.lastIndexOf('return');
-  if (!/[^?]\.id$/.test(source) && !(hasOneReturn && /[;{}]\s*return\b[^;]*[^?;]\.id;?\s*}$/.test(source)))
+  if (!/[^?]\.id$/.test(source) && !(hasOneReturn && /[;{}]\s*return\b[^;]*[^?;]\.id;?\s*}$/.test(source))) {
     return false;
+  }
 
   // `response.id` counts as a field `responseId`, unless the callback has constructed that object.
   const name = /(\w*)\.id;?\s*}?$/.exec(source.slice(-200))?.[1] ?? '';

@@ -1,7 +1,7 @@
 import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import { AmbientTransactionError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
-import type { ChangeWatch, LazyEm } from '../../core/contracts/executor-environment.ts';
+import type { CallbackChanges, ChangeWatch, LazyEm } from '../../core/contracts/executor-environment.ts';
 import { KeyInProgressError, PermanentError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
@@ -33,8 +33,8 @@ export class Once<Em> implements OnceCalls {
   readonly #steps: AttemptSteps | null;
   readonly #parts: OnceParts<Em>;
   readonly #runningKeys = new Set<string>();
-  /** The changes that could not commit with their result. They are lost unless their step or the job succeeds. */
-  readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: (() => boolean) | undefined }> = [];
+  /** The changes that could not commit with their result. They are lost until a flush or their step writes them. */
+  readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: () => boolean }> = [];
   #failure: Failure | undefined;
 
   constructor(run: RunningAttempt, lazy: LazyEm<Em>, steps: AttemptSteps | null, parts: OnceParts<Em>) {
@@ -58,7 +58,7 @@ export class Once<Em> implements OnceCalls {
   }
 
   outcomeInstead(failure: { readonly error: unknown } | undefined): Failure | undefined {
-    const lost = this.#uncommitted.find(({ isStored }) => !isStored?.());
+    const lost = this.#uncommitted.find(({ isStored }) => !isStored());
     return this.#failure ?? (lost && failure && { kind: 'threw', error: mixedError(lost.entity, failure.error) });
   }
 
@@ -75,7 +75,8 @@ export class Once<Em> implements OnceCalls {
 
     this.#runningKeys.add(key);
     const watch = this.#parts.environment.watchCallback(this.#lazy.em);
-    const onMixed = (entity: string) => void this.#uncommitted.push({ entity, isStored });
+    const onMixed = ({ entity, isWritten }: CallbackChanges) =>
+      void this.#uncommitted.push({ entity, isStored: () => isWritten!() || isStored?.() === true });
 
     try {
       return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed), null);
@@ -91,7 +92,7 @@ export class Once<Em> implements OnceCalls {
     limits: Limits,
     work: () => unknown,
     watch: ChangeWatch,
-    onMixed: (entity: string) => void,
+    onMixed: (changes: CallbackChanges) => void,
   ): Promise<string | null> {
     const claim = await this.#claim(key, limits.claimTtlMs);
     if (claim.answer === 'completed') {
@@ -100,17 +101,21 @@ export class Once<Em> implements OnceCalls {
 
     const value = await this.#work(key, watch, work);
     const changes = watch.changes();
+    if (changes?.isWritten !== null) {
+      if (changes !== undefined) onMixed(changes);
+      return this.#store(key, limits, value);
+    }
+
     try {
-      if (changes?.isMixed === false && (await this.#commit(key, limits, value, watch))) return value;
+      const mixed = await this.#commit(key, limits, value, watch);
+      if (mixed !== undefined) onMixed(mixed);
+      return value;
     } catch (cause) {
       // A flush can't be repeated, because it alters the entities. The result alone keeps a retry from calling again.
-      const error = this.#fail({ kind: 'threw', error: commitError(changes!.entity, cause) });
+      const error = this.#fail({ kind: 'threw', error: commitError(changes.entity, cause) });
       await this.#store(key, limits, value);
       throw error;
     }
-
-    if (changes !== undefined) onMixed(changes.entity);
-    return this.#store(key, limits, value);
   }
 
   /** Claims the key again if the claim was lost before the result was stored. @returns the stored result */
@@ -125,21 +130,19 @@ export class Once<Em> implements OnceCalls {
   }
 
   /**
-   * Stores the result and flushes `job.em`, in one transaction. A timeout or cancel doesn't roll that back.
+   * Stores the result and the callback's changes, in one transaction. A timeout or cancel doesn't roll that back.
    *
-   * @returns false if other changes have joined the callback's before it began
+   * @returns the changes that it has left, because others have joined them
    */
   async #commit(
     key: string,
     { ttlMs, claimTtlMs }: Limits,
     value: string | null,
     watch: ChangeWatch,
-  ): Promise<boolean> {
+  ): Promise<CallbackChanges | undefined> {
     const { environment, idempotency } = this.#parts;
     const { ref } = this.#run;
-    const complete = (isDisturbed: () => boolean) => async (store: object) => {
-      if (isDisturbed()) throw new Error('Concurrent code has changed an entity during the commit.');
-
+    const complete = async (store: object) => {
       const inside = (store as Pick<OnceParts<Em>, 'idempotency'>).idempotency;
       if ((await inside.completeKey(ref, key, value, this.#timeAfter(ttlMs))) === 'lost') {
         throw new Error('The attempt no longer holds the key.');
@@ -149,13 +152,11 @@ export class Once<Em> implements OnceCalls {
     // Waits out an outage before the flush, which has only one try.
     await this.#persistently(key, () => idempotency.claimKey(ref, key, this.#timeAfter(claimTtlMs)));
     this.#check();
-    if (watch.changes()?.isMixed) return false;
 
     const { signal } = new AbortController();
-    await watch.aroundCommit(isDisturbed =>
-      environment.transactional(this.#lazy.em, async () => {}, complete(isDisturbed), signal),
+    return watch.aroundCommit(select =>
+      environment.transactional(this.#lazy.em, async em => select(em), complete, signal),
     );
-    return true;
   }
 
   async #claim(key: string, claimTtlMs: number) {
@@ -303,7 +304,7 @@ function mixedError(entity: string, cause: unknown): PermanentError {
   return new PermanentError(
     `The attempt failed after the callback of \`job.once()\` had changed an entity ${entity}. That change could not ` +
       'commit with the result, because it was mixed with others or in another ORM, and a retry skips the callback. ' +
-      'Check its row. Change entities after `job.once()`, or flush before it and make one call at a time.',
+      'Check its row. Change entities after `job.once()`, or flush before it.',
     { cause },
   );
 }

@@ -121,18 +121,37 @@ forEachDatabase(world => {
     });
 
     // prettier-ignore
-    describe.each<[string, Work]>([
-      ['an earlier change', context => (append(context.b), pay(context))],
-      ['a concurrent change', context => beside(context, () => append(context.b), () => append(context.a))],
-      ['a call that has ended meanwhile', context => beside(context, () => context.once(ignore, 'b').then(() => append(context.b)), () => append(context.a))],
-      ['a concurrent call', ({ once, a, b }) => Promise.all([a, b].map(note => once(() => turns(200).then(() => append(note)), note.id)))],
-    ])('a change in the callback beside %s', (_, work) => {
+    describe.each<[string, Work, notes: string, calls?: number]>([
+      ['an earlier change', context => (append(context.b), pay(context)), 'a:paid b:paid'],
+      ['an earlier new entity', context => (context.em.create(Note, { id: 'c', text: '' }), pay(context)), 'a:paid b: c:'],
+      ['an earlier removal', context => (context.em.remove(context.b), pay(context)), 'a:paid'],
+      ['a concurrent change', context => beside(context, () => append(context.b), () => append(context.a)), 'a:paid b:paid'],
+      ['a call that has ended meanwhile', context => beside(context, () => context.once(ignore, 'b').then(() => append(context.b)), () => append(context.a)), 'a:paid b:paid', 2],
+      ['a concurrent call', ({ once, a, b }) => Promise.all([a, b].map(note => once(() => turns(200).then(() => append(note)), note.id))), 'a:paid b:paid', 2],
+    ])('a change in the callback beside %s', (_, work, notes, calls = 1) => {
+      test.each([false, true])('is written once, and so is the other (failure: %s)', async failsOnce => {
+        expect(await run(work, failsOnce)).toMatchObject({ state: 'succeeded', notes, calls });
+      });
+    });
+
+    describe('a change to an entity that other code has changed too', () => {
+      const work: Work = context => (append(context.a, context.a.text ? '' : 'un'), pay(context));
+
       test('is written by the next flush', async () => {
-        expect(await run(work, false)).toMatchObject({ state: 'succeeded', notes: 'a:paid b:paid' });
+        expect(await run(work, false)).toMatchObject({ state: 'succeeded', notes: 'a:unpaid b:' });
       });
 
-      test('makes a failure permanent', async () => {
-        const result = await run(work);
+      test('lets a failure after that flush be retried', async () => {
+        const result = await run(context => work(context).then(() => context.em.flush()));
+
+        expect(result).toMatchObject({ state: 'succeeded', calls: 1, notes: 'a:unpaid b:' });
+      });
+
+      test.each<[string, Work]>([
+        ['before a flush', async () => {}],
+        ['after a flush that was rolled back', ({ em }) => em.transactional(inner => inner.flush().then(() => fail()))],
+      ])('makes a failure %s permanent', async (_, next) => {
+        const result = await run(context => work(context).then(() => next(context)));
 
         expect(result).toMatchObject({ state: 'failed', notes: 'a: b:' });
         expect(result.lastError).toMatch(/had changed an entity Note/);
@@ -140,30 +159,36 @@ forEachDatabase(world => {
     });
   });
 
-  test("a change beside the commit of a callback's changes is not committed with them", async () => {
+  test.each([
+    ['another entity', 'b', 'beforeUpdate', ['paid', '!']],
+    ['the same entity', 'a', 'beforeUpdate', ['paid!', '']],
+    ['the same entity', 'a', 'afterTransactionStart', ['paid!', '']],
+    ['the same entity', 'a', 'beforeFlush', ['paid!', '']],
+  ])("a change to %s (%s) in the commit's %s stays pending", async (_, other, event, texts) => {
+    const stored = async () => (await world.orm.em.fork().findAll(Note, { orderBy: { id: 'asc' } })).map(n => n.text);
     await world.orm.em.fork().insertMany(
       Note,
       ['a', 'b'].map(id => ({ id, text: '' })),
     );
     const { job } = await world.jobs.submit(plain.create(null));
+    let beforeFlush = '';
     const handler = world.jobs.handler(plain, async ({ em, id, once }) => {
-      const [a, b] = await em.find(Note, ['a', 'b']);
+      const [a, changing] = [await em.findOneOrFail(Note, 'a'), await em.findOneOrFail(Note, other)];
       const [begun, changed] = [latch(), latch()];
-      const beforeUpdate = () => (begun.open(), changed.opened);
-      em.getEventManager().registerSubscriber({ beforeUpdate });
+      const pause = () => em.getEventManager().registerSubscriber({ [event]: () => (begun.open(), changed.opened) });
       await Promise.all([
-        once(id, { ttl: '1d' }, async () => append(a!)),
-        begun.opened.then(() => (append(b!), changed.open())),
+        once(id, { ttl: '1d' }, async () => (append(a), pause())),
+        begun.opened.then(() => (append(changing, '!'), changed.open())),
       ]);
+      beforeFlush = String(await stored());
+      await em.flush();
     });
 
     await world.drain(handler);
 
-    expect(await world.jobs.get(job.id)).toMatchObject({
-      state: 'failed',
-      lastError: expect.stringContaining('could not be committed'),
-    });
-    expect(await world.orm.em.fork().count(Note, { text: 'paid' })).toBe(0);
+    expect([await world.stateOf(job.id), await stored()]).toEqual(['succeeded', texts]);
+    // MikroORM adds what changes during `beforeUpdate` to its statement.
+    if (other === 'b' || event !== 'beforeUpdate') expect(beforeFlush).not.toContain('!');
   });
 
   test('a failure after a step has committed its mixed changes is retried', async () => {

@@ -1,0 +1,78 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { defineEntity, p, type InferEntity } from '@mikro-orm/core';
+import type { EntityManager } from '@mikro-orm/postgresql';
+import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
+import { latch } from '../../executor/support/latch.ts';
+import { Log } from '../../executor/support/log.ts';
+import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../../support/orm.ts';
+
+const Label = defineEntity({ name: 'Label', properties: { id: p.integer().primary() } });
+const Bill = defineEntity({
+  name: 'Bill',
+  properties: {
+    id: p.integer().primary(),
+    code: p.string().unique(),
+    labels: () => p.manyToMany(Label),
+    payments: () => p.oneToMany(Payment).mappedBy('bill'),
+  },
+});
+const Payment = defineEntity({
+  name: 'Payment',
+  properties: { id: p.integer().primary(), bill: () => p.manyToOne(Bill) },
+});
+const pay = defineJob()({ name: 'pay', maxAttempts: 1 });
+
+interface Context {
+  readonly em: EntityManager;
+  readonly bill: InferEntity<typeof Bill>;
+  readonly once: (work: () => unknown, key?: string) => Promise<unknown>;
+}
+
+forEachDriver(driver => {
+  let orm: TestOrm;
+  let jobs: Jobs;
+  beforeAll(async () => {
+    orm = await createOrm(driver, [...jobEntities, Label, Bill, Payment]);
+    jobs = new Jobs({ orm, logger: new Log() });
+  });
+  afterAll(() => dropOrm(orm));
+
+  async function rows(): Promise<string> {
+    const bills = await orm.em.fork().findAll(Bill, { populate: ['*'], orderBy: { code: 'asc' } });
+    return bills.map(({ code, payments, labels }) => `${code}:${payments.length},${labels.length}`).join(' ');
+  }
+
+  const charge = ({ once, em, bill }: Context, key?: string) => once(() => em.create(Payment, { bill }), key);
+
+  // prettier-ignore
+  test.each<[string, (context: Context) => Promise<unknown>, beforeFlush: string, afterFlush: string]>([
+    ['an unrelated new entity', c => (c.em.create(Bill, { code: 'b' }), charge(c)), 'a:1,0', 'a:1,0 b:0,0'],
+    ['another call that adds to the same collection', c => Promise.all([charge(c, '1'), charge(c, '2')]), 'a:2,0', 'a:2,0'],
+    ['a new entity that it refers to', c => charge({ ...c, bill: c.em.create(Bill, { code: 'b' }) }), 'a:0,0', 'a:0,0 b:1,0'],
+    ["a related entity's many-to-many change", c => (c.bill.labels.add(c.em.create(Label, {})), c.once(() => c.em.create(Payment, { bill: c.bill }))), 'a:0,0', 'a:1,1'],
+    ['a removal that frees its unique value', c => (c.em.remove(c.bill), c.once(() => c.em.create(Bill, { code: 'a' }))), 'a:0,0', 'a:0,0'],
+    ['a flush during its commit', async c => {
+      const begun = latch();
+      c.em.getEventManager().registerSubscriber({ beforeUpdate: async () => begun.open() });
+      await Promise.all([c.once(() => (c.bill.code = 'b')), begun.opened.then(() => ((c.bill.code = 'c'), c.em.flush()))]);
+    }, 'c:0,0', 'c:0,0'],
+  ])("a callback's change beside %s is written, and so is that", async (_, work, beforeFlush, afterFlush) => {
+    await orm.em.fork().nativeDelete(Payment, {});
+    await orm.em.fork().nativeDelete(Bill, {});
+    await orm.em.fork().insert(Bill, { code: 'a' });
+    const { id } = (await jobs.submit(pay.create({}))).job;
+    let before = '';
+    const handler = jobs.handler(pay, async job => {
+      const em = job.em as EntityManager;
+      const bill = await em.findOneOrFail(Bill, { code: 'a' }, { populate: ['*'] });
+      await work({ em, bill, once: (each, key = '') => job.once(id + key, { ttl: '1d' }, async () => void each()) });
+      before = await rows();
+      await em.flush();
+    });
+
+    await jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+    expect(await jobs.get(id)).toMatchObject({ state: 'succeeded', lastError: null });
+    expect([before, await rows()]).toEqual([beforeFlush, afterFlush]);
+  });
+});
