@@ -163,6 +163,7 @@ forEachDatabase(world => {
     ['another entity', 'b', 'beforeUpdate', ['paid', '!']],
     ['the same entity', 'a', 'beforeUpdate', ['paid!', '']],
     ['the same entity', 'a', 'afterTransactionStart', ['paid!', '']],
+    ['the same entity', 'a', 'onFlush', ['paid!', '']],
     ['the same entity', 'a', 'beforeFlush', ['paid!', '']],
   ])("a change to %s (%s) in the commit's %s stays pending", async (_, other, event, texts) => {
     const stored = async () => (await world.orm.em.fork().findAll(Note, { orderBy: { id: 'asc' } })).map(n => n.text);

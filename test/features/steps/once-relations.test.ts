@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { defineEntity, p, type InferEntity } from '@mikro-orm/core';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { defineJob, jobEntities, Jobs } from '../../../src/index.ts';
-import { latch } from '../../executor/support/latch.ts';
+import { latch, turns } from '../../executor/support/latch.ts';
 import { Log } from '../../executor/support/log.ts';
 import { createOrm, dropOrm, forEachDriver, type TestOrm } from '../../support/orm.ts';
 
@@ -20,6 +20,10 @@ const Payment = defineEntity({
   name: 'Payment',
   properties: { id: p.integer().primary(), bill: () => p.manyToOne(Bill) },
 });
+const Reminder = defineEntity({
+  name: 'Reminder',
+  properties: { id: p.integer().primary(), bill: () => p.manyToOne(Bill) },
+});
 const pay = defineJob()({ name: 'pay', maxAttempts: 1 });
 
 interface Context {
@@ -32,7 +36,7 @@ forEachDriver(driver => {
   let orm: TestOrm;
   let jobs: Jobs;
   beforeAll(async () => {
-    orm = await createOrm(driver, [...jobEntities, Label, Bill, Payment]);
+    orm = await createOrm(driver, [...jobEntities, Label, Bill, Payment, Reminder]);
     jobs = new Jobs({ orm, logger: new Log() });
   });
   afterAll(() => dropOrm(orm));
@@ -49,15 +53,16 @@ forEachDriver(driver => {
     ['an unrelated new entity', c => (c.em.create(Bill, { code: 'b' }), charge(c)), 'a:1,0', 'a:1,0 b:0,0'],
     ['another call that adds to the same collection', c => Promise.all([charge(c, '1'), charge(c, '2')]), 'a:2,0', 'a:2,0'],
     ['a new entity that it refers to', c => charge({ ...c, bill: c.em.create(Bill, { code: 'b' }) }), 'a:0,0', 'a:0,0 b:1,0'],
-    ["a related entity's many-to-many change", c => (c.bill.labels.add(c.em.create(Label, {})), c.once(() => c.em.create(Payment, { bill: c.bill }))), 'a:0,0', 'a:1,1'],
+    ["a related entity's many-to-many change", c => (c.bill.labels.add(c.em.create(Label, {})), c.once(() => c.em.create(Reminder, { bill: c.bill }))), 'a:0,0', 'a:0,1'],
     ['a removal that frees its unique value', c => (c.em.remove(c.bill), c.once(() => c.em.create(Bill, { code: 'a' }))), 'a:0,0', 'a:0,0'],
     ['a flush during its commit', async c => {
       const begun = latch();
-      c.em.getEventManager().registerSubscriber({ beforeUpdate: async () => begun.open() });
+      c.em.getEventManager().registerSubscriber({ onFlush: () => (begun.open(), turns(20)) });
       await Promise.all([c.once(() => (c.bill.code = 'b')), begun.opened.then(() => ((c.bill.code = 'c'), c.em.flush()))]);
     }, 'c:0,0', 'c:0,0'],
   ])("a callback's change beside %s is written, and so is that", async (_, work, beforeFlush, afterFlush) => {
     await orm.em.fork().nativeDelete(Payment, {});
+    await orm.em.fork().nativeDelete(Reminder, {});
     await orm.em.fork().nativeDelete(Bill, {});
     await orm.em.fork().insert(Bill, { code: 'a' });
     const { id } = (await jobs.submit(pay.create({}))).job;
