@@ -1,6 +1,6 @@
 // Nested transactions that wait for the branch that waits for them.
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import type { EntityManager } from '@mikro-orm/core';
+import { LockMode, type EntityManager } from '@mikro-orm/core';
 import { setImmediate } from 'node:timers/promises';
 import { SavepointConflictError } from '../../src/index.ts';
 import { gate } from '../unit-of-work/world.ts';
@@ -67,35 +67,25 @@ test('a nested transaction that waits for the commit fails it', async () => {
   expect([error, await bank.entries()]).toEqual([expect.any(SavepointConflictError), []]);
 });
 
-test('a timer that has inherited a rolled-back transaction can call a decorated method a minute later', async () => {
-  const tick = gate();
-  let late!: Promise<unknown>;
-  const call = bank.method(insert, decorators.CreateRequestContext());
-  await bank.host.jobs.unitOfWork
-    .execute(() => ((late = tick.promise.then(call)), Promise.reject(declined)))
-    .catch(nothing);
-  const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 61_000);
-  tick.resolve();
-  await late.finally(() => now.mockRestore());
-
-  expect(await bank.entries()).toEqual(['outer']);
-});
-
 if (drivers.includes('postgresql')) {
   describe('on postgresql', () => {
     const server = useBank('postgresql');
 
-    test("a fork's write that waits for a decorated method's lock rolls the transaction back", async () => {
-      const blocked = gate();
+    const note: Work = em => em.nativeUpdate(Account, 'a', { failures: 1 });
+    const lockAndNote: Work = em =>
+      em.findOne(Account, 'a', { lockMode: LockMode.PESSIMISTIC_WRITE }).then(() => note(em));
+
+    test.each<[string, Work]>([
+      ['write', note],
+      ['transaction', em => em.transactional(lockAndNote)],
+    ])("a fork's %s that waits for a decorated method's lock rolls the transaction back", async (_, work) => {
       const send = server.method(async em => {
         await em.nativeUpdate(Account, 'a', { balance: 0 });
-        const noted = em.fork().nativeUpdate(Account, 'a', { failures: 1 });
-        blocked.resolve();
-        await noted;
+        await work(em.fork());
       }, decorators.CreateRequestContext());
       const ended = server.host.jobs.unitOfWork.execute(send).catch((error: unknown) => error);
-      await blocked.promise;
-      await setImmediate();
+      const waiting = 'select 1 from pg_stat_activity where datname = current_database() and wait_event_type = ?';
+      while ((await server.fork().execute(waiting, ['Lock'])).length === 0) await setImmediate();
       jest.advanceTimersByTime(30_000);
 
       expect(await ended).toMatchObject({

@@ -80,13 +80,14 @@ export function observeTransactions(em: EntityManager, observer: TransactionObse
 }
 
 /** Acts once per ORM. Statements that go straight to Kysely or knex don't pass the hook. */
-export function interceptStatements(em: EntityManager, hook: StatementHook): void {
+export function interceptStatements(em: EntityManager, createHook: () => StatementHook): void {
   const connection = ormConnectionOf(em);
   if (intercepted.has(connection)) {
     return;
   }
 
   intercepted.add(connection);
+  const hook = createHook();
   const execute = connection.execute.bind(connection) as (...args: unknown[]) => Promise<unknown>;
   connection.execute = (query, params, method, transaction, ...rest) =>
     hook(query, transaction ?? undefined, within => execute(query, params, method, within, ...rest));

@@ -4,7 +4,6 @@
 // Nobody may be awaiting the method, as with an event listener. Its flush in progress delays the commit, and what it
 // begins during the commit waits for the result. After a commit it is on its own, and after a rollback it can't write.
 import { helper, TransactionContext, TransactionEventBroadcaster, type EntityManager } from '@mikro-orm/core';
-import { msBetween, uptime } from '../../core/basics/clock.ts';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
@@ -28,12 +27,6 @@ import {
 } from './state/transaction-record.ts';
 import { sendingAs, type Statement } from './statement-hooks.ts';
 
-/**
- * Leftover branches and listeners call methods after the rollback, which a retry calls again. But a timer or a socket keeps
- * the context in which it was created forever, so its later callbacks must work.
- */
-const refusalMs = 60_000;
-
 /** Set for the subscribers of a rollback, which may record it. */
 export const rollingBack = new AsyncVariable<Boundary>();
 
@@ -48,7 +41,7 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
   const transaction = current.getTransactionContext<DriverTransaction>();
   const record = joinedContexts.get(current)?.record ?? (transaction && recordOf(transaction));
   const boundary = record?.boundary;
-  if (boundary === undefined || boundary.ending === 'committed' || isPast(boundary)) {
+  if (boundary === undefined || boundary.ending === 'committed' || rollingBack.get() === boundary) {
     return next;
   }
 
@@ -62,11 +55,6 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
   };
 }
 
-function isPast(boundary: Boundary): boolean {
-  const { endedAt } = boundary;
-  return rollingBack.get() === boundary || (endedAt !== undefined && msBetween(endedAt, uptime.now()) > refusalMs);
-}
-
 function hasRolledBack({ ending, isCommitting, record }: Boundary): boolean {
   return ending === 'rolledBack' || (ending === undefined && !isCommitting && !record.isSavepoint && !record.isOpen);
 }
@@ -76,7 +64,7 @@ class Members implements JoinedContexts {
   readonly boundary: Boundary;
   /** The commit first waits for the calls in progress, and then takes the transaction from the EntityManagers. */
   phase: 'open' | 'draining' | 'detached';
-  hasWritten = false;
+  holdsLocks = false;
   readonly calls = new Set<Promise<unknown>>();
   readonly #members = new Set<Member>();
   readonly #ended = Promise.withResolvers<void>();
@@ -156,7 +144,6 @@ class Member implements JoinedContext {
     if (this.#isRolledBack) throw rolledBackError();
 
     const call = inside();
-    this.#all.hasWritten = true;
     this.#all.calls.add(call);
     this.#running++;
     try {
@@ -322,6 +309,6 @@ class Member implements JoinedContext {
 function rolledBackError(): TransactionEndedError {
   return new TransactionEndedError(
     'It was rolled back, and a method with `@CreateRequestContext()` shares the transaction that calls it. ' +
-      'For writes that must survive a rollback, use `em.fork()`.',
+      'For writes that must survive a rollback, use `em.fork()`. If a timer calls it, create that outside the transaction.',
   );
 }

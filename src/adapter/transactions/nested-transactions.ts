@@ -21,7 +21,7 @@ import {
   type Turn,
 } from './state/transaction-record.ts';
 import { ownSubscriber, type OwnSubscriber } from './state/own-subscribers.ts';
-import { watchStatements } from './statement-hooks.ts';
+import { boundaryOfCaller, sendingAs, watchStatements } from './statement-hooks.ts';
 
 const { NESTED, NEVER, NOT_SUPPORTED, REQUIRES_NEW } = TransactionPropagation;
 
@@ -56,7 +56,11 @@ function aroundTransactional(
   const context = joinedContexts.get(em);
   const record = context?.isAlone === false ? context.record : transaction && recordOf(transaction);
   const propagation = options.propagation ?? NESTED;
-  const outermost = () => handle(untilNestedEnded(callback), options);
+  const outermost = () => {
+    const around = boundaryOfCaller(em);
+    const run = () => handle(untilNestedEnded(callback), options);
+    return around?.contexts === undefined ? run() : sendingAs(em, { boundary: around }, run);
+  };
 
   if (propagation === REQUIRES_NEW || propagation === NOT_SUPPORTED) {
     const boundary = record?.boundary;

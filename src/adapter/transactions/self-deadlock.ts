@@ -16,8 +16,9 @@ export function rollBackIfStuck<T>(connection: OrmConnection, boundary: Boundary
 
     boundary.fail(
       new PermanentError(
-        'A write through a fork or `REQUIRES_NEW` has waited for 30 s, probably for a row that a method with ' +
-          '`@CreateRequestContext()` has locked in this transaction. Write that row after the transaction, or in only one of them.',
+        'A write or lock through a fork or `REQUIRES_NEW` has taken 30 s, so the transaction was rolled back, and that ' +
+          'write may still commit. It probably waits for a row that a method with `@CreateRequestContext()` has locked in ' +
+          'the transaction. Make it before or after the transaction.',
       ),
     );
     boundary.record.isClosed = true;

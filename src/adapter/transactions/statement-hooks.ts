@@ -1,7 +1,7 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
-import { interceptStatements, type SendStatement } from '../patches/intercept-orm.ts';
+import { interceptStatements, type SendStatement, type StatementHook } from '../patches/intercept-orm.ts';
 import { startingWith } from '../sql/statement-patterns.ts';
 import { rollBackIfStuck } from './self-deadlock.ts';
 import { turnToWrite } from './state/savepoint-turns.ts';
@@ -20,8 +20,10 @@ interface Caller {
 }
 
 const currentCaller = new AsyncVariable<Caller & { readonly driver: object }>();
-const read = startingWith(/(select|show|explain)\b/);
-const change = startingWith(/(insert|update|delete|merge|replace|with|call)\b/);
+const query = startingWith(/(select|show|explain|with)\b/);
+const change = startingWith(/(insert|update|delete|merge|replace|call)\b/);
+const changeInQuery = /[()]\s*(insert|update|delete|merge)\s/i;
+const lock = /\s(for (no key )?update|for (key )?share|lock in share mode)\b/i;
 const libraryTable = /["`]durable_/;
 
 /** Attributes the statements that `work` sends through the ORM of `em` to `caller`, instead of to an enclosing one. */
@@ -30,30 +32,43 @@ export function sendingAs<T>(em: EntityManager, caller: Caller, work: () => T): 
   return currentCaller.run({ ...caller, driver: em.getDriver() }, work);
 }
 
+/** The transaction of a job, step or unit of work from which the calling code was started. */
+export function boundaryOfCaller(em: EntityManager): Boundary | undefined {
+  const [caller, context] = [currentCaller.get(), TransactionContext.getEntityManager(em.name)];
+  const isOwn = context?.getDriver() === em.getDriver();
+  const transaction = isOwn ? context.getTransactionContext<DriverTransaction>() : undefined;
+
+  return (
+    (transaction && recordOf(transaction).boundary) ?? (caller?.driver === em.getDriver() ? caller.boundary : undefined)
+  );
+}
+
 /** From now on, writes wait for the savepoints of other branches. Statements cost nothing extra until the first call. */
 export function watchStatements(em: EntityManager): void {
-  const [driver, connection, { name }] = [em.getDriver(), ormConnectionOf(em), em];
+  interceptStatements(em, () => hookOf(em.fork({ disableContextResolution: true })));
+}
 
-  interceptStatements(em, (query, transaction, send) => {
-    const sql = typeof query === 'string' ? query : '';
-    const isRead = read.test(sql);
-    if (isRead && currentCaller.get() === undefined) return send(transaction);
-
-    const statement = { isRead, isChange: change.test(sql) && !libraryTable.test(sql), transaction };
+function hookOf(em: EntityManager): StatementHook {
+  return (text, transaction, send) => {
+    const sql = typeof text === 'string' ? text : '';
     const current = currentCaller.get();
-    const caller = current?.driver === driver ? current : undefined;
-    const context = TransactionContext.getEntityManager(name);
-    const own = context?.getDriver() === driver ? context.getTransactionContext<DriverTransaction>() : undefined;
-    const boundary = caller?.boundary ?? (own && recordOf(own).boundary);
+    const hook = current?.driver === em.getDriver() ? current.hook : undefined;
+    const isQuery = query.test(sql);
+    const isRead = isQuery && !changeInQuery.test(sql);
+    const isChange = (isQuery ? !isRead : change.test(sql)) && !libraryTable.test(sql);
+    const locksRows = isChange || (isRead && lock.test(sql) && !libraryTable.test(sql));
 
     const inTurn: SendStatement = within => {
       const record = within && recordOf(within);
       const sent = (record && !isRead ? turnToWrite(record)?.then(() => send(within)) : undefined) ?? send(within);
-      const mayBlock = statement.isChange && boundary?.contexts?.hasWritten && record?.root !== boundary.record.root;
+      const boundary = locksRows ? boundaryOfCaller(em) : undefined;
+      if (boundary?.contexts === undefined) return sent;
 
-      return mayBlock ? rollBackIfStuck(connection, boundary, sent) : sent;
+      const isInside = record?.root === boundary.record.root;
+      boundary.contexts.holdsLocks ||= isInside && hook !== undefined;
+      return boundary.contexts.holdsLocks && !isInside ? rollBackIfStuck(ormConnectionOf(em), boundary, sent) : sent;
     };
 
-    return caller?.hook?.(statement, inTurn) ?? inTurn(transaction);
-  });
+    return hook?.({ isRead, isChange, transaction }, inTurn) ?? inTurn(transaction);
+  };
 }

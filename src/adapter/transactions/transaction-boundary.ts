@@ -1,5 +1,4 @@
 import type { EntityManager, EventSubscriber, TransactionEventArgs, TransactionOptions } from '@mikro-orm/core';
-import { uptime } from '../../core/basics/clock.ts';
 import { TransactionRequiredError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { blocksOtherQueries, warnIfBlocking } from '../connection/blocked-connection.ts';
@@ -133,7 +132,6 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
   contexts: JoinedContexts | undefined;
   isCommitting = false;
   ending: Boundary['ending'];
-  endedAt: Boundary['endedAt'];
   readonly #em: EntityManager;
   readonly #kind: TransactionKind;
   #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
@@ -162,7 +160,6 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
 
   end(isCommitted: boolean): void {
     this.ending ??= isCommitted ? 'committed' : 'rolledBack';
-    if (!isCommitted) this.endedAt ??= uptime.now();
     this.contexts?.end();
   }
 

@@ -1,4 +1,3 @@
-import type { Micros } from '../../../core/basics/clock.ts';
 import type { Submission } from '../../../core/job/submission.ts';
 import type { Publication } from '../../../core/messages/publication.ts';
 import type { KnexTransaction } from '../../drivers/knex.ts';
@@ -146,8 +145,6 @@ export interface Boundary {
   /** The driver is sending the COMMIT, or has sent it. */
   isCommitting: boolean;
   readonly ending: 'committed' | 'rolledBack' | undefined;
-  /** The `uptime` of a rollback. */
-  readonly endedAt: Micros | undefined;
   end(isCommitted: boolean): void;
   /** Makes the transaction rollback-only, even if the error is caught. */
   fail(cause: unknown): void;
@@ -157,7 +154,8 @@ export interface Boundary {
 
 /** The contexts that have joined a `Boundary`. See `joined-contexts.ts`. */
 export interface JoinedContexts {
-  readonly hasWritten: boolean;
+  /** One of them has changed or locked rows. */
+  holdsLocks: boolean;
   /** Gives each EntityManager the transaction that it now belongs to. */
   update(): void;
   /** Call just before the COMMIT. @throws if the transaction must not commit */
