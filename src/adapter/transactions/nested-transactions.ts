@@ -175,8 +175,9 @@ async function sharingEntities(
     return await changes.during(run);
   } catch (error) {
     refuseFlushOf(parent, [...own, ...flushed], error);
-    if (hasFlushedForeign)
+    if (hasFlushedForeign) {
       boundary.fail(new SavepointConflictError("a change to one of the outer transaction's entities", 'undone'));
+    }
     throw error;
   }
 }
