@@ -7,6 +7,7 @@ import {
   type EntityManager,
   type TransactionOptions,
 } from '@mikro-orm/core';
+import { collectionsOf } from '../transactions/state/entity-graph.ts';
 import { ormConnectionOf, type OrmConnection } from '../drivers/mikro-orm.ts';
 
 export type Callback = (em: EntityManager) => unknown;
@@ -97,11 +98,27 @@ export function interceptStatements(em: EntityManager, createHook: () => Stateme
  * Lets `isSkipped` keep entities out of the flushes of a unit of work.
  *
  * Upstream: a flush writes every changed entity that it reaches through a relation, whichever EntityManager holds it.
+ * Afterwards it marks their many-to-many collections as written, even those that it has skipped or that changed meanwhile.
  */
 export function skipInFlushes(unitOfWork: UnitOfWork, isSkipped: (entity: object) => boolean): void {
-  const visitor = unitOfWork as unknown as { findNewEntities(entity: object, ...rest: unknown[]): void };
-  const visit = visitor.findNewEntities.bind(visitor);
+  type Visit = (entity: object, ...rest: unknown[]) => void;
+  const visitor = unitOfWork as unknown as Record<'findNewEntities' | 'takeCollectionSnapshots', Visit>;
+  const [visit, takeSnapshots] = [visitor.findNewEntities.bind(visitor), visitor.takeCollectionSnapshots.bind(visitor)];
 
+  visitor.takeCollectionSnapshots = (entity, ...rest) => {
+    const written = unitOfWork.getCollectionUpdates();
+    const pending = collectionsOf(entity).filter(
+      each => each.property.owner && each.isDirty() && !written.includes(each),
+    );
+    // The visit of a parent can lead back to this entity.
+    const spared = pending.filter(each => !Object.hasOwn(each, 'takeSnapshot'));
+    spared.forEach(each => Object.assign(each, { takeSnapshot: () => {} }));
+    try {
+      takeSnapshots(entity, ...rest);
+    } finally {
+      spared.forEach(each => Reflect.deleteProperty(each, 'takeSnapshot'));
+    }
+  };
   visitor.findNewEntities = (entity, ...rest) => (isSkipped(entity) ? undefined : visit(entity, ...rest));
 }
 

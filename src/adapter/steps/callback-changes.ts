@@ -30,6 +30,9 @@ const isCommitting = new AsyncVariable<true>();
 /** The end of the running commit of each EntityManager. */
 const commits = new WeakMap<EntityManager, Promise<void>>();
 
+/** The calls in progress on each EntityManager. */
+const callsOf = new WeakMap<EntityManager, Set<CallbackWatch>>();
+
 const subscriber: EventSubscriber = {
   beforeTransactionStart: ({ em }) => running.get()?.rollbacks?.started(em),
   afterTransactionRollback: ({ em }) => running.get()?.rollbacks?.rolledBack(em),
@@ -63,6 +66,7 @@ class CallbackWatch implements ChangeWatch {
   around<T>(work: () => T | Promise<T>): Promise<T> {
     this.#em.getEventManager().registerSubscriber(subscriber);
     this.rollbacks = new CaughtRollbacks(this.#em);
+    callsOf.getOrInsert(this.#em, new Set()).add(this);
 
     return this.#observe(() => running.run(this, work));
   }
@@ -91,6 +95,7 @@ class CallbackWatch implements ChangeWatch {
 
   end(): void {
     this.rollbacks = undefined;
+    callsOf.get(this.#em)?.delete(this);
   }
 
   #ownChanges(): CallbackChanges | undefined {
@@ -102,6 +107,8 @@ class CallbackWatch implements ChangeWatch {
       this.rollbacks!.leftOver() !== undefined ||
       !this.#own.isSubsetOf(new Set(this.#pending[0]!.entities)) ||
       changed.some(each => this.#others.has(each) || this.#needsOthers(each)) ||
+      // A flush reads a collection's items when it writes them, by when another call may have added its own.
+      (callsOf.get(this.#em)!.size > 1 && changed.some(hasPivotChanges)) ||
       // A flush marks the collections of related entities as written.
       [...reachableFrom(this.#own).intersection(this.#others)].some(hasPivotChanges);
 

@@ -81,8 +81,8 @@ export function returnsMissingId(callback: unknown, value: unknown, keyless: Key
     return false;
   }
 
-  // `response.id` counts as a field `responseId`, unless the callback has constructed that object.
+  // `response.id` counts as a field `responseId`, unless the callback has got that object from a constructor or the ORM.
   const name = /(\w*)\.id;?\s*}?$/.exec(source.slice(-200))?.[1] ?? '';
-  const isConstructed = new RegExp(String.raw`\b${name}\s*=\s*(new |[\w.]+\.create\()`).test(source);
+  const isConstructed = new RegExp(String.raw`\b${name}\s*=[^;]*\b(new|create|em)\b`).test(source);
   return keyless?.(isConstructed ? 'id' : `${name}Id`) !== undefined;
 }

@@ -55,6 +55,12 @@ forEachDriver(driver => {
     ['a new entity that it refers to', c => charge({ ...c, bill: c.em.create(Bill, { code: 'b' }) }), 'a:0,0', 'a:0,0 b:1,0'],
     ["a related entity's many-to-many change", c => (c.bill.labels.add(c.em.create(Label, {})), c.once(() => c.em.create(Reminder, { bill: c.bill }))), 'a:0,0', 'a:0,1'],
     ['a removal that frees its unique value', c => (c.em.remove(c.bill), c.once(() => c.em.create(Bill, { code: 'a' }))), 'a:0,0', 'a:0,0'],
+    ['a many-to-many change during its commit', async c => {
+      const begun = latch();
+      c.em.getEventManager().registerSubscriber({ onFlush: () => (begun.open(), turns(20)) });
+      await Promise.all([c.once(() => (c.bill.code = 'b')), begun.opened.then(() => c.bill.labels.add(c.em.create(Label, {})))]);
+    }, 'b:0,0', 'b:0,1'],
+    ['another call that adds to the same many-to-many collection', c => Promise.all(['1', '2'].map(key => c.once(() => c.bill.labels.add(c.em.create(Label, {})), key))), 'a:0,0', 'a:0,2'],
     ['a flush during its commit', async c => {
       const begun = latch();
       c.em.getEventManager().registerSubscriber({ onFlush: () => (begun.open(), turns(20)) });
