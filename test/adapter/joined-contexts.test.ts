@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { IsolationLevel, TransactionPropagation, UniqueConstraintViolationException } from '@mikro-orm/core';
+import { IsolationLevel, raw, TransactionPropagation, UniqueConstraintViolationException } from '@mikro-orm/core';
 import { defineWorkflow } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -86,6 +86,24 @@ forEachDriver(driver => {
         await expect(service(own => own.insert(Entry, { id: 'entry' }))).rejects.toThrow(
           UniqueConstraintViolationException,
         );
+      });
+
+      expect([ending, await stored()]).toEqual(['committed', ['entry']]);
+    });
+
+    test('a caught error of its `raw()` fragment or query builder spares the transaction', async () => {
+      const duplicate: Work = own => {
+        const em = own as unknown as {
+          execute(query: unknown): Promise<unknown>;
+          getKnex?(): (table: string) => { insert(row: object): unknown };
+        };
+        return em.execute(
+          em.getKnex?.()('entry').insert({ id: 'entry' }) ?? raw("insert into entry (id) values ('entry')"),
+        );
+      };
+      const { ending } = await run(async em => {
+        await book('entry')(em);
+        await expect(service(duplicate)).rejects.toThrow(UniqueConstraintViolationException);
       });
 
       expect([ending, await stored()]).toEqual(['committed', ['entry']]);

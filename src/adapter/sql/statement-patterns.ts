@@ -13,3 +13,6 @@ export function consistingOf(words: RegExp): RegExp {
 
 /** Matches the first statement of a transaction, as Kysely and knex send it. */
 export const beginsTransaction = startingWith(/(begin|start transaction|set transaction)\b/);
+
+/** Matches a statement that names one of the library's tables. */
+export const libraryTable = /["`]durable_/;

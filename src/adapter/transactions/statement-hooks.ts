@@ -1,8 +1,8 @@
 import { TransactionContext, type EntityManager } from '@mikro-orm/core';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
-import { ormConnectionOf } from '../drivers/mikro-orm.ts';
+import { ormConnectionOf, sqlOf } from '../drivers/mikro-orm.ts';
 import { interceptStatements, type SendStatement, type StatementHook } from '../patches/intercept-orm.ts';
-import { startingWith } from '../sql/statement-patterns.ts';
+import { libraryTable, startingWith } from '../sql/statement-patterns.ts';
 import { rollBackIfStuck } from './self-deadlock.ts';
 import { turnToWrite } from './state/savepoint-turns.ts';
 import { recordOf, type Boundary, type DriverTransaction } from './state/transaction-record.ts';
@@ -24,7 +24,6 @@ const query = startingWith(/(select|show|explain|with)\b/);
 const change = startingWith(/(insert|update|delete|merge|replace|call)\b/);
 const changeInQuery = /[()]\s*(insert|update|delete|merge)\s/i;
 const lock = /\s(for (no key )?update|for (key )?share|lock in share mode)\b/i;
-const libraryTable = /["`]durable_/;
 
 /** Attributes the statements that `work` sends through the ORM of `em` to `caller`, instead of to an enclosing one. */
 export function sendingAs<T>(em: EntityManager, caller: Caller, work: () => T): T {
@@ -50,7 +49,7 @@ export function watchStatements(em: EntityManager): void {
 
 function hookOf(em: EntityManager): StatementHook {
   return (text, transaction, send) => {
-    const sql = typeof text === 'string' ? text : '';
+    const sql = sqlOf(text);
     const current = currentCaller.get();
     const hook = current?.driver === em.getDriver() ? current.hook : undefined;
     const isQuery = query.test(sql);

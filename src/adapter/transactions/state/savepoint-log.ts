@@ -1,6 +1,6 @@
 import { SavepointConflictError } from '../../../core/basics/errors.ts';
 import type { KnexTransaction } from '../../drivers/knex.ts';
-import { startingWith } from '../../sql/statement-patterns.ts';
+import { libraryTable, startingWith } from '../../sql/statement-patterns.ts';
 
 /** Something that a call has reported as stored. */
 export interface Effect {
@@ -30,7 +30,6 @@ const writingVerb = new RegExp(
   `${startingWith(/(insert|update|delete)\s/).source}|([()]|\\*/)\\s*(insert|update|delete)\\s`,
   'i',
 );
-const libraryTable = /["`]durable_/;
 
 /**
  * Mirrors the database's stack of savepoints, to tell which of the library's calls a rollback has undone. The database
