@@ -37,7 +37,7 @@ const withoutDatabase = filesAt(
   'adapter/notifications',
   'admin/(control|watch-timers)',
   'executor/(components|idle|maintenance|options|poll-waiter|stalled-run|stop-retries)',
-  'features/steps/(definition|races)',
+  'features/steps/(definition|joins|races)',
 );
 
 /** The check runs these on one database: they prove the same rules on the other, and other files cover their SQL there. */
@@ -196,7 +196,7 @@ export const isolated = filesAt(
   'dashboard/page-semaphore',
   'executor/(idle|lease-survival|stalled-run|stop-retries)',
   'mysql/bullmq-port',
-  'features/steps/(attempts|failures)',
+  'features/steps/(attempts|failures|joins)',
   'transports/(dead-letters|delivery-limits|held-messages|retries|simulation)',
   'unit-of-work/bursts',
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.

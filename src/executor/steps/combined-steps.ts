@@ -1,11 +1,10 @@
 import { listedName, permanentStepError, type StepError } from '../../core/job/steps.ts';
 import { currentBranch, type Branch } from '../../core/loops/branches.ts';
 import type { StepCall } from './step-calls.ts';
-import type { Combinator } from './step-promise.ts';
 import type { StepSequence } from './step-sequence.ts';
 
 /**
- * Fails the job if its handler passes steps to a promise combinator whose result depends on timing. A pool that limits
+ * Fails the job if its handler passes steps to `Promise.race()` or `Promise.any()`, whose winner depends on timing. A pool that limits
  * concurrency is safe, because it ignores the winner. Its steps have suffixes.
  */
 export class CombinedSteps {
@@ -25,15 +24,9 @@ export class CombinedSteps {
     this.#sequence = sequence;
   }
 
-  passed(call: StepCall, combinator: Combinator, hasOwnAttempts: boolean): void {
+  raced(call: StepCall): void {
     // The checkpoint of an enclosing step stores the result, so a retry can't differ.
-    if (this.#sequence.enclosing !== undefined) return;
-
-    if (combinator !== 'all') {
-      if (!this.#pooled.has(nameOf(call))) this.#raced.add(call);
-    } else if (hasOwnAttempts && !call.observers.hasCatch && !hasSuffix(call)) {
-      this.#sequence.fail(joinError(nameOf(call)));
-    }
+    if (this.#sequence.enclosing === undefined && !this.#pooled.has(nameOf(call))) this.#raced.add(call);
   }
 
   /** Call before a step's work. Code can wait for two steps outside a join only if it races their async functions. */
@@ -79,14 +72,6 @@ export class CombinedSteps {
       for (const each of names) this.#pooled.add(each);
     }
   }
-}
-
-function joinError(step: string): StepError {
-  return permanentStepError(
-    step,
-    `The step "${step}" has its own \`maxAttempts\`, and was passed to \`Promise.all()\`. That rejects while other ` +
-      'branches are running, so their steps could follow the compensation. Use `job.parallel([() => job.step(…), …])`.',
-  );
 }
 
 function raceError(step: string, options?: ErrorOptions): StepError {

@@ -7,8 +7,7 @@ import { forEachStore, inMemory } from './support.ts';
 
 type Outcome = 'fails' | 'succeeds';
 
-/** Without a suffix, it could not be passed to `Promise.all()`. */
-const bad = (job: Flow, name: 'a' | 'b' = 'a'): Promise<unknown> => job.step(`${name}:1`, fail, once);
+const bad = (job: Flow, name: 'a' | 'b' = 'a'): Promise<unknown> => job.step(name, fail, once);
 const refuse = () => fail(new PermanentError('could not ship'));
 const good = (job: Flow) => job.step('c', ignore);
 const wrapped = async (step: Promise<unknown>) => void (await step);

@@ -100,18 +100,6 @@ inMemory(world => {
     expect(result).toMatchObject({ state: 'failed', error: { code: 'STEP', cause: { message: 'boom' } } });
   });
 
-  test.each(['step', 'transactionalStep'] as const)(
-    '`Promise.all()` of a %s with its own attempts fails the job before it begins',
-    async method => {
-      let runs = 0;
-      const result = await run(job =>
-        Promise.all([job[method]('a', async () => runs++, once), turns(3)]).catch(ignore),
-      );
-
-      expect([result, runs]).toMatchObject([refused('job.parallel('), 0]);
-    },
-  );
-
   const rightPrograms: Array<[string, (job: Flow) => unknown]> = [
     ['`Promise.all()`', job => Promise.all([job.step('a', ignore), job.step('b', ignore)])],
     [
