@@ -1,5 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
-import { IsolationLevel, raw, TransactionPropagation, UniqueConstraintViolationException } from '@mikro-orm/core';
+import {
+  IsolationLevel,
+  raw,
+  TransactionPropagation,
+  UniqueConstraintViolationException,
+  type EntityManager,
+} from '@mikro-orm/core';
 import { defineWorkflow } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { forEachDriver } from '../support/orm.ts';
@@ -107,6 +113,50 @@ forEachDriver(driver => {
       });
 
       expect([ending, await stored()]).toEqual(['committed', ['entry']]);
+    });
+
+    describe('if the caller has its own instance of a row that it changes', () => {
+      const load: Work = em => em.findOneOrFail(Account, 'a');
+      const credit = (end: () => Promise<unknown> = nothing) =>
+        service(em =>
+          em.transactional(async own => ((((await load(own)) as Account).balance += 10), await own.flush(), end())),
+        );
+      type Program = (em: EntityManager, account: Account) => Promise<unknown>;
+
+      test.each<[string, Program]>([
+        ['before', (_, account) => ((account.balance += 10), credit())],
+        ['after', (_, account) => credit().then(() => (account.balance += 10))],
+      ])('a change %s the call is refused', async (_, program) => {
+        const { ending, error } = await run(async em => program(em, (await load(em)) as Account));
+
+        expect([ending, error, await bank.account()]).toMatchObject([
+          'refused',
+          { message: expect.stringContaining('`balance`') },
+          { balance: 100 },
+        ]);
+      });
+
+      test.each<[string, Program, number]>([
+        ['is flushed before', (em, account) => ((account.balance += 10), em.flush().then(() => credit())), 120],
+        [
+          'follows a refresh',
+          (em, account) =>
+            credit()
+              .then(() => em.refresh(account))
+              .then(() => (account.balance += 10)),
+          120,
+        ],
+        ['is of another property', (_, account) => (account.failures++, credit()), 110],
+        [
+          'follows a failed call',
+          (_, account) => credit(() => Promise.reject(declined)).catch(() => (account.balance += 5)),
+          105,
+        ],
+      ])('a change that %s commits', async (_, program, balance) => {
+        const { ending } = await run(async em => program(em, (await load(em)) as Account));
+
+        expect([ending, await bank.account()]).toMatchObject(['committed', { balance }]);
+      });
     });
 
     test('a stricter isolation level is refused', async () => {

@@ -2,7 +2,7 @@
 import { beforeEach } from '@jest/globals';
 import { defineEntity, p, type Collection, type EntityManager, type EventSubscriber } from '@mikro-orm/core';
 import type * as Decorators from '@mikro-orm/decorators/legacy';
-import { defineJob, defineWorkflow, jobEntities, UnitRolledBackError } from '../../src/index.ts';
+import { defineJob, defineWorkflow, jobEntities } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { mikroOrmMajor, type Driver } from '../support/orm.ts';
@@ -83,8 +83,7 @@ export function useBank(driver: Driver) {
     const { jobs } = host;
     if (kind === 'a message') {
       const consumed = await jobs.unitOfWork.consume(aMessage({ id }), 'bank', async ({ em }) => void (await work(em)));
-      const { outcome, error: thrown } = { error: undefined, ...consumed };
-      const error = thrown instanceof UnitRolledBackError ? thrown.cause : thrown;
+      const { outcome, error } = { error: undefined, ...consumed };
       return {
         ending: outcome === 'processed' ? 'committed' : outcome === 'dead_lettered' ? 'refused' : 'retried',
         error,

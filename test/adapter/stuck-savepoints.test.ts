@@ -89,7 +89,8 @@ if (drivers.includes('postgresql')) {
       jest.advanceTimersByTime(30_000);
 
       expect(await ended).toMatchObject({
-        cause: { code: 'PERMANENT', message: expect.stringContaining('has locked') },
+        code: 'PERMANENT',
+        message: expect.stringContaining('has locked'),
       });
       expect(await server.account()).toMatchObject({ balance: 100, failures: 1 });
     });

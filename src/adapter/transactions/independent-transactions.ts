@@ -55,7 +55,7 @@ function writeOnlyOwn(fork: EntityManager, changes: SharedChanges, boundary: Bou
     const error = new PermanentError(
       `A callback with \`REQUIRES_NEW\` or \`NOT_SUPPORTED\` ${problem}, which must not commit with it. ${advice}.`,
     );
-    boundary?.fail(error);
+    boundary?.refuse(error);
     throw error;
   };
   const refuseMixed = (entity: object) =>

@@ -3,13 +3,20 @@
 //
 // Nobody may be awaiting the method, as with an event listener. Its flush in progress delays the commit, and what it
 // begins during the commit waits for the result. After a commit it is on its own, and after a rollback it can't write.
-import { helper, TransactionContext, TransactionEventBroadcaster, type EntityManager } from '@mikro-orm/core';
+import {
+  helper,
+  TransactionContext,
+  TransactionEventBroadcaster,
+  type EntityManager,
+  type UnitOfWork,
+} from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
 import { forgottenChange, watchChanges, watchSavepoints } from '../handlers/change-watch.ts';
+import { UpdateLog } from '../handlers/lost-updates.ts';
 import { hasUnflushed } from '../handlers/pending-changes.ts';
 import { interceptFlushes, type SendStatement } from '../patches/intercept-orm.ts';
 import { joinedContexts } from './state/open-transaction.ts';
@@ -55,6 +62,13 @@ export function joinIfLeaving<T>(fork: EntityManager, next: () => T): () => T {
   };
 }
 
+function isUndone(savepoint: TransactionRecord | undefined): boolean {
+  return (
+    savepoint !== undefined &&
+    (savepoint.isRolledBack || savepoint.turn?.phase === 'failed' || isUndone(savepoint.parent))
+  );
+}
+
 function hasRolledBack({ ending, isCommitting, record }: Boundary): boolean {
   return ending === 'rolledBack' || (ending === undefined && !isCommitting && !record.isSavepoint && !record.isOpen);
 }
@@ -67,6 +81,7 @@ class Members implements JoinedContexts {
   holdsLocks = false;
   readonly calls = new Set<Promise<unknown>>();
   readonly #members = new Set<Member>();
+  readonly #updates = new UpdateLog<{ readonly entity: object; readonly record: TransactionRecord }>();
   readonly #ended = Promise.withResolvers<void>();
 
   constructor(boundary: Boundary) {
@@ -88,6 +103,23 @@ class Members implements JoinedContexts {
 
   update(): void {
     this.#members.forEach(member => member.update());
+  }
+
+  checkFlush(unitOfWork: UnitOfWork, record: TransactionRecord): void {
+    const lost = this.#updates.record(
+      unitOfWork,
+      entity => ({ entity, record }),
+      (other, entity) => other.entity !== entity && !isUndone(other.record),
+    );
+    if (lost === undefined) return;
+
+    throw this.boundary.refuse(
+      new PermanentError(
+        `A flush would overwrite \`${lost.property}\` of an entity ${helper(lost.entity).__meta.className}, which another ` +
+          'instance of its row has changed. A method with `@CreateRequestContext()` loads its own instances, so flush ' +
+          'before you call it and refresh afterwards, or use `@EnsureRequestContext()`.',
+      ),
+    );
   }
 
   async leave(): Promise<void> {
@@ -163,7 +195,7 @@ class Member implements JoinedContext {
 
     const entity = forgottenChange(this.#em);
     if (entity !== undefined && !this.#isRolledBack) {
-      boundary.fail(
+      boundary.refuse(
         new PermanentError(
           `A method with \`@CreateRequestContext()\` returned with unflushed changes to ${helper(entity).__meta.className}, ` +
             'which nothing would write. End it with `em.flush()`, or with `em.clear()` to drop them, or use `@EnsureRequestContext()`.',
@@ -232,8 +264,7 @@ class Member implements JoinedContext {
       `${what} in a method with \`@CreateRequestContext()\`, which shares the transaction of the job, step or unit of ` +
         `work that called it. ${advice}.`,
     );
-    this.#all.boundary.fail(error);
-    throw error;
+    throw this.#all.boundary.refuse(error);
   }
 
   /** Where a statement of an operation in progress goes. */
@@ -254,8 +285,7 @@ class Member implements JoinedContext {
   }
 
   get #isRolledBack(): boolean {
-    const { record } = this;
-    return hasRolledBack(this.#all.boundary) || record.isRolledBack || record.turn?.phase === 'failed';
+    return hasRolledBack(this.#all.boundary) || isUndone(this.record);
   }
 
   /** Whether the calling code is part of a call that the commit is waiting for. */

@@ -176,7 +176,7 @@ async function sharingEntities(
   } catch (error) {
     refuseFlushOf(parent, [...own, ...flushed], error);
     if (hasFlushedForeign) {
-      boundary.fail(new SavepointConflictError("a change to one of the outer transaction's entities", 'undone'));
+      boundary.refuse(new SavepointConflictError("a change to one of the outer transaction's entities", 'undone'));
     }
     throw error;
   }

@@ -14,7 +14,7 @@ export function rollBackIfStuck<T>(connection: OrmConnection, boundary: Boundary
   const cancel = setNodeTimer(patienceMs, () => {
     if (boundary.isCommitting || !boundary.record.isOpen) return;
 
-    boundary.fail(
+    boundary.refuse(
       new PermanentError(
         'A write or lock through a fork or `REQUIRES_NEW` has taken 30 s, so the transaction was rolled back, and that ' +
           'write may still commit. It probably waits for a row that a method with `@CreateRequestContext()` has locked in ' +
@@ -22,7 +22,7 @@ export function rollBackIfStuck<T>(connection: OrmConnection, boundary: Boundary
       ),
     );
     boundary.record.isClosed = true;
-    connection.rollback(boundary.record.transaction).catch(boundary.fail.bind(boundary));
+    connection.rollback(boundary.record.transaction).catch(boundary.refuse.bind(boundary));
   });
 
   return write.finally(cancel);

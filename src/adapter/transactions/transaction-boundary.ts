@@ -135,7 +135,7 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
   readonly #em: EntityManager;
   readonly #kind: TransactionKind;
   #phase: 'callback' | 'flush' | 'outcome' | 'commit' | 'rollback' = 'callback';
-  #failure: { readonly cause: unknown } | null = null;
+  #failure: { readonly cause: unknown; readonly isRefusal?: boolean } | null = null;
   #outcome: Outcome | undefined;
   #onEnding: (() => void) | undefined;
 
@@ -158,6 +158,11 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
     this.#failure ??= { cause };
   }
 
+  refuse(error: Error): Error {
+    this.#failure ??= { cause: error, isRefusal: true };
+    return error;
+  }
+
   end(isCommitted: boolean): void {
     this.ending ??= isCommitted ? 'committed' : 'rolledBack';
     this.contexts?.end();
@@ -168,7 +173,8 @@ class TransactionGuard implements Guard, Boundary, EventSubscriber {
       this.fail(this.#kind.controlError('em.begin(), em.commit() or em.rollback()'));
     }
     if (this.#failure !== null) {
-      throw this.#kind.rollbackError(this.#failure.cause);
+      const { cause, isRefusal } = this.#failure;
+      throw isRefusal ? cause : this.#kind.rollbackError(cause);
     }
   }
 

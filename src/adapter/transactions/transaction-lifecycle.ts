@@ -89,8 +89,11 @@ class TransactionSubscriber implements EventSubscriber {
     return beforeFlush(em);
   }
 
-  onFlush({ uow }: FlushEventArgs): void {
+  onFlush({ em, uow }: FlushEventArgs): void {
     refuseRolledBackChanges(uow);
+    const transaction = em.getTransactionContext<DriverTransaction>();
+    const record = transaction && recordOf(transaction);
+    record?.boundary?.contexts?.checkFlush(uow, record);
   }
 
   beforeTransactionStart(event: TransactionEventArgs): Promise<void> | void {

@@ -1,3 +1,4 @@
+import type { UnitOfWork } from '@mikro-orm/core';
 import type { Submission } from '../../../core/job/submission.ts';
 import type { Publication } from '../../../core/messages/publication.ts';
 import type { KnexTransaction } from '../../drivers/knex.ts';
@@ -146,8 +147,8 @@ export interface Boundary {
   isCommitting: boolean;
   readonly ending: 'committed' | 'rolledBack' | undefined;
   end(isCommitted: boolean): void;
-  /** Makes the transaction rollback-only, even if the error is caught. */
-  fail(cause: unknown): void;
+  /** Makes the transaction fail with this error, even if it is caught. @returns the error */
+  refuse(error: Error): Error;
   /** @throws if the transaction must not commit */
   check(): void;
 }
@@ -158,6 +159,8 @@ export interface JoinedContexts {
   holdsLocks: boolean;
   /** Gives each EntityManager the transaction that it now belongs to. */
   update(): void;
+  /** Call from `onFlush`. @throws if the flush would overwrite the update of another instance of a row */
+  checkFlush(unitOfWork: UnitOfWork, record: TransactionRecord): void;
   /** Call just before the COMMIT. @throws if the transaction must not commit */
   leave(): Promise<void>;
   end(): void;
