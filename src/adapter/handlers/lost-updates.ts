@@ -68,11 +68,8 @@ export class UpdateLog<Writer> {
   }
 
   forget(isUndone: (writer: Writer) => boolean): void {
-    for (const [key, writes] of this.#writes)
-      this.#writes.set(
-        key,
-        writes.filter(({ writer }) => !isUndone(writer)),
-      );
+    const isKept = ({ writer }: Write<Writer>) => !isUndone(writer);
+    for (const [key, writes] of this.#writes) this.#writes.set(key, writes.filter(isKept));
   }
 
   clear(): void {

@@ -28,6 +28,10 @@ if (drivers.includes('postgresql')) {
     expect(await runMatrix(['^late jobs on postgresql'])).toMatch(/^2 passed, 0 failed/m);
   }, 300_000);
 
+  test('a method that joins the transaction takes effect once when the reply to its COMMIT is lost', async () => {
+    expect(await runMatrix(['^joined contexts on postgresql: lost COMMIT'])).toMatch(/^1 passed, 0 failed/m);
+  }, 300_000);
+
   test('cancelled workflows get one cancel job each under a kill', async () => {
     expect(await runMatrix(['^cancel jobs on postgresql: SIGKILL$'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);

@@ -89,7 +89,6 @@ inMemory(world => {
   test('it runs a thenable once, and rejects an invalid argument', async () => {
     let [runs, error]: [number, unknown] = [0, undefined];
     await saga.run(async () => {
-      // oxlint-disable-next-line unicorn/no-thenable
       const builder = { then: (resolve: (runs: number) => void) => resolve(++runs) } as PromiseLike<number>;
       await Promise.all([builder, Promise.reject(new Error('boom'))]).catch(ignore);
       error = await Promise.all(1 as never).catch((thrown: unknown) => thrown);

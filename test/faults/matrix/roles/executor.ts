@@ -84,11 +84,14 @@ export function definitionsOf({ defineJob }: App['library']) {
   };
 }
 
-export function handlersOf(app: App) {
+/** Runs `write`, which inserts a job's effect, in the job's transaction. */
+export type WriteEffect = (em: TestOrm['em'], write: (em: TestOrm['em']) => Promise<unknown>) => Promise<unknown>;
+
+export function handlersOf(app: App, writeEffect?: WriteEffect) {
   const definitions = Object.values(definitionsOf(app.library));
   const idle = app.jobs.handler(app.library.defineJob()({ name: 'idle', onInterrupt: 'requeue' }), () => {});
 
-  return [...definitions.map(each => app.jobs.handler(each, job => handle(app, job))), idle];
+  return [...definitions.map(each => app.jobs.handler(each, job => handle(app, job, writeEffect))), idle];
 }
 
 export function payloadOf(flaw: Flaw | null, index: number): Payload {
@@ -96,7 +99,11 @@ export function payloadOf(flaw: Flaw | null, index: number): Payload {
   return { flaw, seconds: flaw === 'slow' ? 150 : 2 + (index % 3), padding };
 }
 
-export async function handle(app: App, job: RunningJob<Payload, unknown>): Promise<void> {
+export async function handle(
+  app: App,
+  job: RunningJob<Payload, unknown>,
+  writeEffect: WriteEffect = (em, write) => write(em),
+): Promise<void> {
   const { flaw, seconds, padding = '' } = job.payload;
   app.recordStart(job.id, job.attempt);
   // Only some jobs log, so that both kinds of settlement meet each fault.
@@ -111,7 +118,9 @@ export async function handle(app: App, job: RunningJob<Payload, unknown>): Promi
 
   await delay(seconds * 1000, undefined, { signal: job.signal });
   await job.transactional(async em => {
-    await (em as TestOrm['em']).execute('insert into effect (item, attempt) values (?, ?)', [job.id, job.attempt]);
+    await writeEffect(em as TestOrm['em'], own =>
+      own.execute('insert into effect (item, attempt) values (?, ?)', [job.id, job.attempt]),
+    );
     log?.('done');
     return job.name === 'work.result' ? job.attempt : undefined;
   });
