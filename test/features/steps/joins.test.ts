@@ -1,5 +1,5 @@
-import { afterEach, expect, jest, test } from '@jest/globals';
-import { StepFailedError } from '../../../src/index.ts';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { PermanentError, StepFailedError } from '../../../src/index.ts';
 import { latch, turns } from '../../executor/support/latch.ts';
 import { fail, ignore, type Flow } from './flow.ts';
 import { once, Saga } from './saga.ts';
@@ -41,7 +41,6 @@ inMemory(world => {
       job => reserve(job).catch(cause => turns(2).then(() => fail(new Error('no stock', { cause })))),
     ],
     ['a nested `Promise.all()`', job => Promise.all([reserve(job), turns(1)])],
-    ["the handler's own check", async job => (await job.step('a', () => false)) || fail()],
   ])('`Promise.all()` rejects after its other branches if %s fails', async (_, failing) => {
     expect(await order(failing)).toEqual(['succeeded', 'charge', 'refund']);
   });
@@ -97,19 +96,97 @@ inMemory(world => {
     expect([runs, error]).toEqual([1, expect.objectContaining({ name: 'TypeError' })]);
   });
 
-  test.each([
-    ['fails the job after a failed step', reserve, 'failed', []],
-    ['lets the `catch` run after another error', () => Promise.reject(new Error('boom')), 'succeeded', ['refund']],
-  ])('a branch that never ends %s', async (_, failing, expected, expectedCalls) => {
+  test('a transient error of a sibling comes first, because the retry continues that sibling', async () => {
+    const calls: string[] = [];
+    let reads = 0;
+    const state = await saga.run(async job => {
+      const pay = async () => {
+        await turns(30);
+        if (reads++ === 0) throw new Error('ECONNRESET');
+        await job.step('b', () => void calls.push('charge'));
+      };
+      await Promise.all([reserve(job), pay()]).catch(async (error: unknown) => {
+        if (!(error instanceof StepFailedError)) throw error;
+        await job.step('c', () => void calls.push('refund'));
+      });
+    });
+
+    expect([state, calls]).toEqual(['succeeded', ['charge', 'refund']]);
+  });
+
+  test("a sibling's later step is no compensation, so `resurrect()` runs the failed step again", async () => {
+    let isUp = false;
+    const first = await saga.run(job =>
+      Promise.all([job.step('a', () => isUp || fail(), once), turns(30).then(() => job.step('b', ignore))]),
+    );
+    isUp = true;
+
+    expect([first, await saga.resurrect()]).toEqual(['failed', 'succeeded']);
+  });
+
+  test('a branch that never ends delays the `catch` by 30 s', async () => {
     const calls: string[] = [];
     const state = await saga.run(async job => {
-      const rejected = failing(job).finally(() => {
+      const rejected = reserve(job).finally(() => {
         jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance', 'Date'] });
         void turns(5).then(() => (jest.advanceTimersByTime(30_000), jest.useRealTimers()));
       });
       await Promise.all([rejected, latch().opened]).catch(() => job.step('c', () => void calls.push('refund')));
     });
 
-    expect([state, calls]).toEqual([expected, expectedCalls]);
+    expect([state, calls]).toEqual(['succeeded', ['refund']]);
+  });
+
+  describe('with an error that no step has caused', () => {
+    const check = () => turns(3).then(() => fail(new PermanentError('fraud')));
+
+    test('it rejects at once, so that the handler can stop the other branches', async () => {
+      const stopped = latch();
+      const state = await saga.run(job =>
+        Promise.all([check(), job.step('a', () => stopped.opened)]).finally(stopped.open),
+      );
+
+      expect([state, saga.errors.at(-1)]).toEqual(['failed', expect.objectContaining({ message: 'fraud' })]);
+    });
+
+    test.each([
+      ['is running', 0, ['charge']],
+      ['follows it', 10, ['refund']],
+    ])('the job fails if the handler compensates, and the step of a branch %s', async (_, delay, expected) => {
+      const calls: string[] = [];
+      const state = await saga.run(async job => {
+        const pay = async () => {
+          await turns(delay);
+          await job.step('b', () => (calls.push('charge'), turns(30)));
+        };
+        try {
+          await Promise.all([check(), pay()]);
+        } catch {
+          await Promise.all([job.step('c', () => (calls.push('refund'), turns(30)))]);
+        }
+      });
+
+      expect([state, calls]).toEqual(['failed', expected]);
+      expect(saga.errors.at(-1)).toMatchObject({ code: 'STEP', cause: { message: 'fraud' } });
+    });
+
+    const lookup = () => Promise.all([check(), latch().opened]).catch(() => 'cached');
+    const slow = (job: Flow) => job.step('a', () => turns(30));
+    const lookupAndStep = async (job: Flow) => job.step('b', (await lookup(), ignore));
+
+    test.each<[string, (job: Flow) => Promise<unknown>]>([
+      ['whose branches run no steps', lookupAndStep],
+      ['that the handler does not await', job => (void lookup(), slow(job))],
+      ['beside the steps of an outer join', job => Promise.all([slow(job), lookupAndStep(job)])],
+      ['beside the steps of `job.parallel()`', job => job.parallel([() => slow(job), () => lookupAndStep(job)])],
+    ])('the handler goes on after a join %s', async (_, first) => {
+      const state = await saga.run(async job => {
+        await first(job);
+        await job.step('c', ignore);
+        await job.transactional(async () => {});
+      });
+
+      expect(state).toBe('succeeded');
+    });
   });
 });
