@@ -174,10 +174,11 @@ class CallbackWatch implements ChangeWatch {
         skipInFlushes(uow, isSkipped);
         filtered.add(uow);
       },
-      // The end of the transaction would mark the new ones as stored.
+      // The end of the transaction would mark the new ones as stored, and excuse the others from the handler's flush.
       afterFlush: ({ uow }) => {
+        const isPending = (entity: object) => isNew(entity) || this.#others.has(entity) || this.#own.has(entity);
         const left = [...uow.getIdentityMap().values(), ...uow.getPersistStack()].filter(
-          entity => !this.#committed.has(entity) && isSkipped(entity) && (isNew(entity) || this.#others.has(entity)),
+          entity => !this.#committed.has(entity) && isSkipped(entity) && isPending(entity),
         );
         for (const entity of left) {
           uow.getIdentityMap().delete(entity);

@@ -46,6 +46,24 @@ forEachDriver(driver => {
     return bills.map(({ code, payments, labels }) => `${code}:${payments.length},${labels.length}`).join(' ');
   }
 
+  async function run(work: (context: Context) => Promise<unknown>) {
+    await orm.em.fork().nativeDelete(Payment, {});
+    await orm.em.fork().nativeDelete(Reminder, {});
+    await orm.em.fork().nativeDelete(Bill, {});
+    await orm.em.fork().insert(Bill, { code: 'a' });
+    const { id } = (await jobs.submit(pay.create({}))).job;
+    const handler = jobs.handler(pay, async job => {
+      const em = job.em as EntityManager;
+      const bill = await em.findOneOrFail(Bill, { code: 'a' }, { populate: ['*'] });
+      const once: Context['once'] = (each, key = '') =>
+        job.once(id + key, { ttl: '1d' }, async () => void (await each()));
+      await work({ em, bill, once });
+    });
+
+    await jobs.executor({ handlers: [handler] }).runUntilIdle();
+    return jobs.get(id);
+  }
+
   const charge = ({ once, em, bill }: Context, key?: string) => once(() => em.create(Payment, { bill }), key);
 
   // prettier-ignore
@@ -67,23 +85,25 @@ forEachDriver(driver => {
       await Promise.all([c.once(() => (c.bill.code = 'b')), begun.opened.then(() => ((c.bill.code = 'c'), c.em.flush()))]);
     }, 'c:0,0', 'c:0,0'],
   ])("a callback's change beside %s is written, and so is that", async (_, work, beforeFlush, afterFlush) => {
-    await orm.em.fork().nativeDelete(Payment, {});
-    await orm.em.fork().nativeDelete(Reminder, {});
-    await orm.em.fork().nativeDelete(Bill, {});
-    await orm.em.fork().insert(Bill, { code: 'a' });
-    const { id } = (await jobs.submit(pay.create({}))).job;
     let before = '';
-    const handler = jobs.handler(pay, async job => {
-      const em = job.em as EntityManager;
-      const bill = await em.findOneOrFail(Bill, { code: 'a' }, { populate: ['*'] });
-      await work({ em, bill, once: (each, key = '') => job.once(id + key, { ttl: '1d' }, async () => void each()) });
+    const job = await run(async context => {
+      await work(context);
       before = await rows();
-      await em.flush();
+      await context.em.flush();
     });
 
-    await jobs.executor({ handlers: [handler] }).runUntilIdle();
-
-    expect(await jobs.get(id)).toMatchObject({ state: 'succeeded', lastError: null });
+    expect(job).toMatchObject({ state: 'succeeded', lastError: null });
     expect([before, await rows()]).toEqual([beforeFlush, afterFlush]);
+  });
+
+  test('a change that is held back during its commit still needs a flush', async () => {
+    const [committing, begun] = [latch(), latch()];
+    const job = await run(({ em, bill, once }) => {
+      em.getEventManager().registerSubscriber({ beforeTransactionStart: () => (committing.open(), begun.opened) });
+      const first = once(() => bill.labels.add(em.create(Label, {})), '1');
+      return committing.opened.then(() => once(() => (begun.open(), first), '2'));
+    });
+
+    expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('unflushed change') });
   });
 });
