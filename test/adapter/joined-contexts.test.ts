@@ -146,6 +146,16 @@ forEachDriver(driver => {
               .then(() => (account.balance += 10)),
           120,
         ],
+        [
+          'is a statement between two calls',
+          async em => {
+            const add = () => service(async own => ((((await load(own)) as Account).balance += 10), own.flush()));
+            await add();
+            await em.nativeUpdate(Account, 'a', { balance: raw('balance - 10') });
+            await add();
+          },
+          110,
+        ],
         ['is of another property', (_, account) => (account.failures++, credit()), 110],
         [
           'follows a failed call',

@@ -53,7 +53,7 @@ export class UpdateLog<Writer> {
         const writes = this.#writes.get(key) ?? [];
         const write = { writer: writerOf(entity), before, after };
         // The row may have returned to the value that this instance has read.
-        const isCurrent = Utils.equals(writes.at(-1)?.after, before);
+        const isCurrent = isSameValue(writes.at(-1)?.after, before, property);
         const lost =
           !isCurrent && writes.find(other => isRival(other.writer, entity) && overwrites(write, other, property));
         if (lost) return { entity, property: name, writer: lost.writer };
@@ -75,6 +75,11 @@ export class UpdateLog<Writer> {
   clear(): void {
     this.#writes.clear();
   }
+}
+
+/** A database returns a decimal with all the digits of its scale. */
+function isSameValue(one: unknown, other: unknown, property: EntityProperty): boolean {
+  return Utils.equals(one, other) || (property.scale != null && one != null && Number(one) === Number(other));
 }
 
 function isCompared(property: EntityProperty | undefined): property is EntityProperty {
