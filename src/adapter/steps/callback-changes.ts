@@ -30,7 +30,7 @@ const isCommitting = new AsyncVariable<true>();
 /** The end of the running commit of each EntityManager. */
 const commits = new WeakMap<EntityManager, Promise<void>>();
 
-/** The calls in progress on each EntityManager. */
+/** The calls in progress on each EntityManager, including those that are still claiming their key. */
 const callsOf = new WeakMap<EntityManager, Set<CallbackWatch>>();
 
 const subscriber: EventSubscriber = {
@@ -57,6 +57,7 @@ class CallbackWatch implements ChangeWatch {
 
   constructor(ems: readonly EntityManager[]) {
     this.#ems = ems;
+    callsOf.getOrInsert(this.#em, new Set()).add(this);
   }
 
   get #em(): EntityManager {
@@ -66,7 +67,6 @@ class CallbackWatch implements ChangeWatch {
   around<T>(work: () => T | Promise<T>): Promise<T> {
     this.#em.getEventManager().registerSubscriber(subscriber);
     this.rollbacks = new CaughtRollbacks(this.#em);
-    callsOf.getOrInsert(this.#em, new Set()).add(this);
 
     return this.#observe(() => running.run(this, work));
   }
