@@ -100,12 +100,14 @@ inMemory(world => {
     const calls: string[] = [];
     let reads = 0;
     const state = await saga.run(async job => {
+      const reserved = reserve(job);
       const pay = async () => {
-        await turns(30);
+        await reserved.catch(ignore);
+        await turns(3);
         if (reads++ === 0) throw new Error('ECONNRESET');
         await job.step('b', () => void calls.push('charge'));
       };
-      await Promise.all([reserve(job), pay()]).catch(async (error: unknown) => {
+      await Promise.all([reserved, pay()]).catch(async (error: unknown) => {
         if (!(error instanceof StepFailedError)) throw error;
         await job.step('c', () => void calls.push('refund'));
       });
