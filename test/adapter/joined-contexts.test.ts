@@ -146,16 +146,6 @@ forEachDriver(driver => {
               .then(() => (account.balance += 10)),
           120,
         ],
-        [
-          'is a statement between two calls',
-          async em => {
-            const add = () => service(async own => ((((await load(own)) as Account).balance += 10), own.flush()));
-            await add();
-            await em.nativeUpdate(Account, 'a', { balance: raw('balance - 10') });
-            await add();
-          },
-          110,
-        ],
         ['is of another property', (_, account) => (account.failures++, credit()), 110],
         [
           'follows a failed call',
@@ -167,6 +157,16 @@ forEachDriver(driver => {
 
         expect([ending, await bank.account()]).toMatchObject(['committed', { balance }]);
       });
+    });
+
+    test('calls in turn may restore a decimal, and change it again', async () => {
+      const set = (fees: string) =>
+        service(async em => (((await em.findOneOrFail(Account, 'a')).fees = fees), em.flush()));
+      const { ending } = await run(async () => {
+        for (const fees of ['10', '0', '10']) await set(fees);
+      });
+
+      expect([ending, Number((await bank.account()).fees)]).toEqual(['committed', 10]);
     });
 
     test('a stricter isolation level is refused', async () => {

@@ -20,6 +20,7 @@ export class Account {
   id!: string;
   balance!: number;
   failures!: number;
+  fees?: string;
   entries!: Collection<Entry>;
 }
 
@@ -36,6 +37,7 @@ const accountSchema = defineEntity({
     id: p.string().primary(),
     balance: p.integer(),
     failures: p.integer(),
+    fees: p.decimal().precision(8).scale(2).default('0.00'),
     entries: () => p.oneToMany(Entry).mappedBy('account'),
   },
 });

@@ -73,13 +73,6 @@ function hasRolledBack({ ending, isCommitting, record }: Boundary): boolean {
   return ending === 'rolledBack' || (ending === undefined && !isCommitting && !record.isSavepoint && !record.isOpen);
 }
 
-interface Writer {
-  readonly entity: object;
-  readonly record: TransactionRecord;
-  /** How many contexts had joined. Later ones load what it has written. */
-  readonly joined: number;
-}
-
 /** The contexts that have joined one transaction. */
 class Members implements JoinedContexts {
   readonly boundary: Boundary;
@@ -88,9 +81,7 @@ class Members implements JoinedContexts {
   holdsLocks = false;
   readonly calls = new Set<Promise<unknown>>();
   readonly #members = new Set<Member>();
-  readonly #updates = new UpdateLog<Writer>();
-  /** How many contexts had joined before each one. */
-  readonly #places = new WeakMap<object, number>();
+  readonly #updates = new UpdateLog<{ readonly entity: object; readonly record: TransactionRecord }>();
   readonly #ended = Promise.withResolvers<void>();
 
   constructor(boundary: Boundary) {
@@ -105,7 +96,6 @@ class Members implements JoinedContexts {
 
   add(fork: EntityManager, record: TransactionRecord): Member {
     const member = new Member(this, fork, record);
-    this.#places.set(fork, this.#members.size);
     if (this.boundary.ending === undefined) this.#members.add(member);
 
     return member;
@@ -116,11 +106,10 @@ class Members implements JoinedContexts {
   }
 
   checkFlush(unitOfWork: UnitOfWork, record: TransactionRecord): void {
-    const placeOf = (entity: object) => this.#places.get(helper(entity).__em as object) ?? -1;
     const lost = this.#updates.record(
       unitOfWork,
-      entity => ({ entity, record, joined: this.#members.size }),
-      (other, entity) => other.entity !== entity && !isUndone(other.record) && placeOf(entity) < other.joined,
+      entity => ({ entity, record }),
+      (other, entity) => other.entity !== entity && !isUndone(other.record),
     );
     if (lost === undefined) return;
 

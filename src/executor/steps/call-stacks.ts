@@ -5,23 +5,19 @@ export async function asRootOfSteps<T>(work: () => T | Promise<T>): Promise<T> {
   return await work();
 }
 
-/** `unknown` also stands for a promise that nothing awaits. */
-export type HowAwaited = 'directly' | 'inJoin' | 'unknown';
-
 /**
- * How the handler, or a branch of `job.parallel()`, waits for a promise. V8's async stack follows a promise only if it
- * has one reaction.
+ * Whether the handler, or the step's branch of `job.parallel()`, waits for a step outside any join. V8's async stack
+ * follows a promise only if it has one reaction.
  *
- * Call in a reaction, such as an async function that has awaited, whose result resolves that promise.
+ * Call in an async function that has awaited, and whose promise resolves that of the step.
  */
-export function howAwaited(): HowAwaited {
-  const frames = framesAbove(howAwaited, 64);
+export function isBlockingStep(): boolean {
+  const frames = framesAbove(isBlockingStep, 64);
   const root = frames.findIndex(frame => frame.getFunctionName() === asRootOfSteps.name);
   // `Promise.race()` has no frame.
   const isJoin = (frame: NodeJS.CallSite) => frame.getPromiseIndex() !== null && frame.getFunctionName() !== 'any';
 
-  if (root < 0) return 'unknown';
-  return frames.slice(0, root).some(isJoin) ? 'inJoin' : 'directly';
+  return root >= 0 && !frames.slice(0, root).some(isJoin);
 }
 
 /** The frames are unformatted, because formatting is slow with source maps. */
