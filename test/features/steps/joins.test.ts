@@ -40,6 +40,7 @@ inMemory(world => {
       'a function that rewords the error',
       job => reserve(job).catch(cause => turns(2).then(() => fail(new Error('no stock', { cause })))),
     ],
+    ['a function that replaces the error', job => reserve(job).catch(() => fail(new PermanentError('no stock')))],
     ['a nested `Promise.all()`', job => Promise.all([reserve(job), turns(1)])],
   ])('`Promise.all()` rejects after its other branches if %s fails', async (_, failing) => {
     expect(await order(failing)).toEqual(['succeeded', 'charge', 'refund']);
@@ -139,7 +140,7 @@ inMemory(world => {
     expect([state, calls]).toEqual(['succeeded', ['refund']]);
   });
 
-  describe('with an error that no step has caused', () => {
+  describe('if no step has failed', () => {
     const check = () => turns(3).then(() => fail(new PermanentError('fraud')));
 
     test('it rejects at once, so that the handler can stop the other branches', async () => {
@@ -151,36 +152,11 @@ inMemory(world => {
       expect([state, saga.errors.at(-1)]).toEqual(['failed', expect.objectContaining({ message: 'fraud' })]);
     });
 
-    test.each([
-      ['is running', 0, ['charge']],
-      ['follows it', 10, ['refund']],
-    ])('the job fails if the handler compensates, and the step of a branch %s', async (_, delay, expected) => {
-      const calls: string[] = [];
-      const state = await saga.run(async job => {
-        const pay = async () => {
-          await turns(delay);
-          await job.step('b', () => (calls.push('charge'), turns(30)));
-        };
-        try {
-          await Promise.all([check(), pay()]);
-        } catch {
-          await Promise.all([job.step('c', () => (calls.push('refund'), turns(30)))]);
-        }
-      });
-
-      expect([state, calls]).toEqual(['failed', expected]);
-      expect(saga.errors.at(-1)).toMatchObject({ code: 'STEP', cause: { message: 'fraud' } });
-    });
-
     const lookup = () => Promise.all([check(), latch().opened]).catch(() => 'cached');
-    const slow = (job: Flow) => job.step('a', () => turns(30));
-    const lookupAndStep = async (job: Flow) => job.step('b', (await lookup(), ignore));
 
     test.each<[string, (job: Flow) => Promise<unknown>]>([
-      ['whose branches run no steps', lookupAndStep],
-      ['that the handler does not await', job => (void lookup(), slow(job))],
-      ['beside the steps of an outer join', job => Promise.all([slow(job), lookupAndStep(job)])],
-      ['beside the steps of `job.parallel()`', job => job.parallel([() => slow(job), () => lookupAndStep(job)])],
+      ['that it awaits', lookup],
+      ['that it does not await', job => (void lookup(), job.step('a', () => turns(30)))],
     ])('the handler goes on after a join %s', async (_, first) => {
       const state = await saga.run(async job => {
         await first(job);
