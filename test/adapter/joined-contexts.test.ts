@@ -163,10 +163,24 @@ forEachDriver(driver => {
       const set = (fees: string) =>
         service(async em => (((await em.findOneOrFail(Account, 'a')).fees = fees), em.flush()));
       const { ending } = await run(async () => {
-        for (const fees of ['10', '0', '10']) await set(fees);
+        for (const fees of ['10', '0.000000000000001', '10']) await set(fees);
       });
 
       expect([ending, Number((await bank.account()).fees)]).toEqual(['committed', 10]);
+    });
+
+    test('a lost update of a decimal is refused, whatever its digits', async () => {
+      const set = async (em: EntityManager, fees: string) => (
+        ((await em.findOneOrFail(Account, 'a')).fees = fees),
+        em.flush()
+      );
+      const { ending } = await run(async em => {
+        await set(em, '10');
+        await service(own => set(own, '20'));
+        await set(em, '15');
+      });
+
+      expect(ending).toBe('refused');
     });
 
     test('a stricter isolation level is refused', async () => {

@@ -1,5 +1,7 @@
 import {
   ChangeSetType,
+  JsonType,
+  parseJsonSafe,
   RawQueryFragment,
   ReferenceKind,
   Utils,
@@ -77,9 +79,16 @@ export class UpdateLog<Writer> {
   }
 }
 
-/** A database returns a decimal with all the digits of its scale. */
+/** A database rounds a decimal to its scale, and may reorder the keys of JSON. */
 function isSameValue(one: unknown, other: unknown, property: EntityProperty): boolean {
-  return Utils.equals(one, other) || (property.scale != null && one != null && Number(one) === Number(other));
+  const asStored = (value: unknown) => {
+    if (typeof value !== 'string' && typeof value !== 'number') return value;
+    if (property.scale != null) return Number(value).toFixed(property.scale);
+
+    return typeof value === 'string' && property.customType instanceof JsonType ? parseJsonSafe<unknown>(value) : value;
+  };
+
+  return Utils.equals(asStored(one), asStored(other));
 }
 
 function isCompared(property: EntityProperty | undefined): property is EntityProperty {
@@ -90,7 +99,7 @@ function isCompared(property: EntityProperty | undefined): property is EntityPro
 
 /** Whether `write` builds on a value that `other` has replaced. */
 function overwrites({ before, after }: Write<unknown>, other: Write<unknown>, property: EntityProperty): boolean {
-  if (after instanceof RawQueryFragment || !Utils.equals(other.before, before)) return false;
+  if (after instanceof RawQueryFragment || !isSameValue(other.before, before, property)) return false;
   if (isCumulative(property)) return true;
 
   if (typeof before !== 'string' || typeof after !== 'string' || before === '') return false;
