@@ -64,7 +64,10 @@ class CallbackWatch implements ChangeWatch {
     return this.#ems[0]!;
   }
 
-  around<T>(work: () => T | Promise<T>): Promise<T> {
+  async around<T>(work: () => T | Promise<T>): Promise<T> {
+    // A running commit would mark the callback's changes to its collections as written.
+    while (commits.has(this.#em)) await commits.get(this.#em);
+
     this.#em.getEventManager().registerSubscriber(subscriber);
     this.rollbacks = new CaughtRollbacks(this.#em);
 

@@ -79,6 +79,12 @@ forEachDriver(driver => {
       await Promise.all([c.once(() => (c.bill.code = 'b')), begun.opened.then(() => c.bill.labels.add(c.em.create(Label, {})))]);
     }, 'b:0,0', 'b:0,1'],
     ['another call that adds to the same many-to-many collection', c => Promise.all(['1', '2'].map(key => c.once(() => c.bill.labels.add(c.em.create(Label, {})), key))), 'a:0,0', 'a:0,2'],
+    ['another call that begins during its commit', async c => {
+      const begun = latch();
+      const add = (key: string) => c.once(() => c.bill.labels.add(c.em.create(Label, {})), key);
+      c.em.getEventManager().registerSubscriber({ afterCreate: () => (begun.open(), turns(2_000)) });
+      await Promise.all([add('1'), begun.opened.then(() => add('2'))]);
+    }, 'a:0,2', 'a:0,2'],
     ['a flush during its commit', async c => {
       const begun = latch();
       c.em.getEventManager().registerSubscriber({ onFlush: () => (begun.open(), turns(20)) });
@@ -98,10 +104,13 @@ forEachDriver(driver => {
 
   test('a change that is held back during its commit still needs a flush', async () => {
     const [committing, begun] = [latch(), latch()];
-    const job = await run(({ em, bill, once }) => {
+    const job = await run(async ({ em, bill, once }) => {
       em.getEventManager().registerSubscriber({ beforeTransactionStart: () => (committing.open(), begun.opened) });
       const first = once(() => bill.labels.add(em.create(Label, {})), '1');
-      return committing.opened.then(() => once(() => (begun.open(), first), '2'));
+      await committing.opened;
+      const second = once(() => first, '2');
+      begun.open();
+      await second;
     });
 
     expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('unflushed change') });
