@@ -11,7 +11,7 @@ import { refuseMissingInName } from '../../core/job/missing-id.ts';
 import { returnedText, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
-import { retryUntilAborted } from '../../core/loops/waiting.ts';
+import { retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { OnceCalls, RunningAttempt } from './running-attempt.ts';
 
@@ -26,6 +26,9 @@ export interface OnceParts<Em> {
 type Limits = ReturnType<typeof resolveOnce>;
 type Failure = NonNullable<ReturnType<OnceCalls['outcomeInstead']>>;
 
+/** A callback may be waiting for the code that has failed. */
+const maxDrainMs = 60_000;
+
 /** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */
 export class Once<Em> implements OnceCalls {
   readonly #run: RunningAttempt;
@@ -36,6 +39,8 @@ export class Once<Em> implements OnceCalls {
   /** The changes that could not commit with their result. They are lost until a flush or their step writes them. */
   readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: () => boolean }> = [];
   #failure: Failure | undefined;
+  /** Set once the handler has ended without success. Aborted when no call is running. */
+  #draining: AbortController | undefined;
 
   constructor(run: RunningAttempt, lazy: LazyEm<Em>, steps: AttemptSteps | null, parts: OnceParts<Em>) {
     this.#steps = steps;
@@ -57,6 +62,11 @@ export class Once<Em> implements OnceCalls {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
+  async drain(): Promise<void> {
+    this.#draining = new AbortController();
+    if (this.#runningKeys.size > 0) await sleep(maxDrainMs, this.#draining.signal);
+  }
+
   outcomeInstead(failure: { readonly error: unknown } | undefined): Failure | undefined {
     const lost = this.#uncommitted.find(({ isStored }) => !isStored());
     return this.#failure ?? (lost && failure && { kind: 'threw', error: mixedError(lost.entity, failure.error) });
@@ -65,7 +75,7 @@ export class Once<Em> implements OnceCalls {
   async #begin<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>> {
     const isStored = this.#steps?.onceCalled();
     const limits = resolveOnce(key, options, work);
-    this.#check();
+    this.#check(this.#draining !== undefined);
     this.#refuseTransaction();
     const data = () => [this.#run.attempt.payload, ...(this.#steps?.values ?? [])];
     refuseMissingInName('The key of `job.once()`', key, data, this.#parts.environment.keylessIn(this.#lazy.em));
@@ -83,6 +93,7 @@ export class Once<Em> implements OnceCalls {
     } finally {
       watch.end();
       this.#runningKeys.delete(key);
+      if (this.#runningKeys.size === 0) this.#draining?.abort();
     }
   }
 
@@ -261,11 +272,11 @@ export class Once<Em> implements OnceCalls {
   }
 
   /** Throws if the attempt has lost its job or has ended, so that no query is sent for it. */
-  #check(): void {
+  #check(hasHandlerEnded = false): void {
     if (this.#run.wasAborted('lost')) {
       throw this.#run.abort('lost');
     }
-    if (this.#run.isOver) {
+    if (this.#run.isOver || hasHandlerEnded) {
       const { scope, id, attempt } = this.#run.attempt;
       const why = this.#run.isAbandoned ? 'was abandoned after its timeout' : 'was settled';
       throw new AttemptSettledError({ scope, id }, attempt, '`once()`', why);

@@ -2,12 +2,11 @@
 // a limiter such as p-limit.
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 
-/** Receives the first error of a join, and decides when and how that rejects. */
-export type OnRejected = (branches: ReadonlyArray<Promise<unknown>>, error: unknown) => Promise<never>;
-
 export interface JoinWatcher {
-  /** Called when a join begins. Returns undefined to leave it alone. */
-  watch(): OnRejected | undefined;
+  /** Whether it watches a join that the calling code makes. */
+  readonly applies: boolean;
+  /** Receives the first error, and decides when and how the join rejects. */
+  rejected(branches: ReadonlyArray<Promise<unknown>>, error: unknown): Promise<never>;
 }
 
 const current = new AsyncVariable<JoinWatcher>();
@@ -24,11 +23,11 @@ function patch(): void {
   const original = Reflect.get(Promise, 'all') as (this: unknown, given: Iterable<unknown>) => Promise<unknown>;
 
   Reflect.set(Promise, 'all', function all(this: unknown, given: Iterable<unknown>) {
-    const onRejected = this === Promise ? current.get()?.watch() : undefined;
-    if (onRejected === undefined) return original.call(this, given);
+    const watcher = this === Promise ? current.get() : undefined;
+    if (!watcher?.applies) return original.call(this, given);
 
     const branches: Array<Promise<unknown>> = [];
-    return original.call(this, collecting(given, branches)).catch(error => onRejected(branches, error));
+    return original.call(this, collecting(given, branches)).catch(error => watcher.rejected(branches, error));
   });
 }
 

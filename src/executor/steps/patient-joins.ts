@@ -1,13 +1,16 @@
-// `Promise.all()` rejects while its other branches run, so one of them could charge after the handler has refunded. If a
-// step has failed meanwhile, it waits for them first, as `job.parallel()` does. Otherwise it rejects at once, because
-// programs rely on that to stop the branches.
+// `Promise.all()` rejects while its other branches run, so one of them could charge after the handler has refunded. With
+// the error of a failed step, it waits for them first, as `job.parallel()` does. With any other error it rejects at once,
+// because programs rely on that to stop the branches.
 import { classify } from '../../core/attempts/settlement.ts';
+import { permanentStepError } from '../../core/job/steps.ts';
 import { sleep } from '../../core/loops/waiting.ts';
 import type { FinalFailures } from './final-failures.ts';
-import { watchingJoins, type JoinWatcher, type OnRejected } from './patch-promise-all.ts';
+import { watchingJoins, type JoinWatcher } from './patch-promise-all.ts';
 
 /** A branch that runs no step for this long may never end, as in a limiter whose queue was cleared. */
 const patienceMs = 30_000;
+/** A branch that still runs steps after this many such periods may be polling until the handler's `catch` stops it. */
+const maxPeriods = 2;
 
 interface JoiningAttempt {
   readonly finalFailures: FinalFailures;
@@ -15,13 +18,14 @@ interface JoiningAttempt {
   /** Whether the calling code may call further steps, and so is neither a step's callback nor part of a failed attempt. */
   mayCallSteps(): boolean;
   isSuspended(): boolean;
+  fail(error: unknown): unknown;
 }
 
 /** The `Promise.all()` calls of one attempt's handler. */
 export class PatientJoins implements JoinWatcher {
   readonly #attempt: JoiningAttempt;
   readonly #waiting = new Set<AbortController>();
-  #steps = 0;
+  #calls = 0;
   #hasEnded = false;
 
   constructor(attempt: JoiningAttempt) {
@@ -33,7 +37,7 @@ export class PatientJoins implements JoinWatcher {
     return this.#waiting.size > 0;
   }
 
-  get #applies(): boolean {
+  get applies(): boolean {
     return !this.#hasEnded && this.#attempt.mayCallSteps();
   }
 
@@ -46,43 +50,36 @@ export class PatientJoins implements JoinWatcher {
     this.#waiting.forEach(wait => wait.abort());
   }
 
-  stepCalled(): void {
-    this.#steps++;
+  /** Call for each step and `job.once()`. */
+  workCalled(): void {
+    this.#calls++;
   }
 
-  watch(): OnRejected | undefined {
-    if (!this.#applies) return undefined;
-
+  async rejected(branches: ReadonlyArray<Promise<unknown>>, first: unknown): Promise<never> {
     const { finalFailures } = this.#attempt;
-    const before = finalFailures.deliveries;
-    return (branches, error) => {
-      // A branch may have replaced the step's error with its own.
-      if (!this.#applies || !(finalFailures.deliveries > before || this.#isOfStep(error))) throw error;
-      return this.#rejectAfter(branches, error);
-    };
-  }
+    if (!this.applies || finalFailures.behind(first).length === 0) throw first;
 
-  async #rejectAfter(branches: ReadonlyArray<Promise<unknown>>, first: unknown): Promise<never> {
     const wait = new AbortController();
     const errors = new Map<number, unknown>();
-    const releases = [this.#attempt.finalFailures.holdBack(first)];
+    const releases = [finalFailures.holdBack(first)];
     const noted = branches.map(async (branch, index) => {
       // A step's promise would take a `catch()` for the handler's.
       const [ended] = await Promise.allSettled([branch]);
       if (ended.status === 'fulfilled' || !this.#waiting.has(wait)) return;
 
       errors.set(index, ended.reason);
-      releases.push(this.#attempt.finalFailures.holdBack(ended.reason));
+      releases.push(finalFailures.holdBack(ended.reason));
     });
 
     this.#waiting.add(wait);
     void Promise.allSettled(noted).then(() => wait.abort());
-    await this.#untilIdle(wait.signal);
+    const isBusy = await this.#staysBusy(wait.signal);
     this.#waiting.delete(wait);
     releases.forEach(release => release());
 
     // The next attempt runs the handler's `catch`, after the branch that has suspended this one.
     if (this.#attempt.isSuspended()) return new Promise(() => {});
+    if (isBusy) throw this.#attempt.fail(busyError(first));
 
     // After a compensation, the next attempt would continue a branch whose error is transient.
     const transient = [...errors]
@@ -91,13 +88,15 @@ export class PatientJoins implements JoinWatcher {
     throw transient === undefined ? first : transient[1];
   }
 
-  async #untilIdle(ended: AbortSignal): Promise<void> {
-    let isBusy = true;
-    while (isBusy && !ended.aborted && this.#applies) {
-      const [steps, wasRunning] = [this.#steps, this.#attempt.inFlight.size > 0];
+  /** Waits for the end of the branches, or for a period without steps. */
+  async #staysBusy(ended: AbortSignal): Promise<boolean> {
+    for (let period = 0; period < maxPeriods; period++) {
+      const [calls, wasRunning] = [this.#calls, this.#attempt.inFlight.size > 0];
       await sleep(patienceMs, ended);
-      isBusy = wasRunning || steps !== this.#steps;
+      if (ended.aborted || !this.applies || (!wasRunning && calls === this.#calls)) return false;
     }
+
+    return true;
   }
 
   #isOfStep(error: unknown): boolean {
@@ -109,4 +108,13 @@ export class PatientJoins implements JoinWatcher {
     const isAbort = (error as Error | undefined)?.name === 'AbortError';
     return !isAbort && !this.#isOfStep(error) && classify(error, 0).kind !== 'permanent';
   }
+}
+
+function busyError(cause: unknown): Error {
+  return permanentStepError(
+    '',
+    'A branch of `Promise.all()` still runs steps 60 s after another has failed, so they could follow the compensation. ' +
+      'Use `job.parallel()`, and stop the other branches from the one that fails.',
+    { cause },
+  );
 }

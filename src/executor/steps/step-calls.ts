@@ -51,6 +51,16 @@ export function branchCompletionError(): StepError {
   );
 }
 
+/** The wait would postpone the handler's compensation until it has ended. */
+export function refuseWaitInJoin(call: Call): void {
+  if (call.is === 'wait') {
+    throw permanentStepError(
+      String(call.name),
+      `${methodOf(call)} was called in a branch of \`Promise.all()\` after a step had failed. Call it after the branches have ended.`,
+    );
+  }
+}
+
 /** Refuses these calls even if no other step is running, because that depends on timing, and differs in a replay. */
 export function refuseDuringParallel(call: Call): void {
   if (call.is === 'wait' || call.is === 'completion') {

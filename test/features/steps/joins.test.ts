@@ -140,13 +140,62 @@ inMemory(world => {
     expect([state, calls]).toEqual(['succeeded', ['refund']]);
   });
 
-  describe('if no step has failed', () => {
+  test('a branch that runs steps for 60 s fails the job', async () => {
+    const stopped = latch();
+    const state = await saga.run(async job => {
+      const reserved = reserve(job).finally(() =>
+        jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick', 'queueMicrotask', 'performance', 'Date'] }),
+      );
+      const poll = async () => {
+        await reserved.catch(() => turns(3));
+        await job.step('b', async () => {
+          for (const _ of [1, 2]) await turns(3).then(() => jest.advanceTimersByTime(30_000));
+          jest.useRealTimers();
+          await stopped.opened;
+        });
+      };
+      await Promise.all([reserved, poll()]).finally(stopped.open);
+    });
+
+    expect([state, String(saga.errors.at(-1))]).toEqual(['failed', expect.stringContaining('still runs steps')]);
+  });
+
+  test("a sibling's wait fails the job, instead of postponing the `catch`", async () => {
+    const state = await saga.run(job => {
+      const reserved = reserve(job);
+      return Promise.all([reserved, reserved.catch(() => turns(3)).then(() => job.sleep('b', '14d'))]);
+    });
+
+    expect([state, String(saga.errors.at(-1))]).toEqual(['failed', expect.stringContaining('after a step had failed')]);
+  });
+
+  test.each<[string, (job: Flow, failed: () => void) => Promise<unknown>]>([
+    ['throws', (_, failed) => turns(3).then(() => (failed(), fail()))],
+    [
+      'suspends the job',
+      (job, failed) => job.step('a', () => turns(3).then(() => (failed(), fail())), { maxAttempts: 2 }),
+    ],
+  ])('`job.once()` stores its result if a sibling %s', async (_, sibling) => {
+    const [failed, calls] = [latch(), [] as string[]];
+    await saga.run(job => {
+      const pay = (key: string) =>
+        job.once(key, { ttl: '1d' }, async () => {
+          calls.push(`${key} ${job.attempt}`);
+          await failed.opened.then(() => turns(30));
+        });
+      return Promise.all([job.attempt === 1 && sibling(job, failed.open), pay('first').then(() => pay('second'))]);
+    });
+
+    expect(calls).toEqual(['first 1', 'second 2']);
+  });
+
+  describe('with an error that no step has caused', () => {
     const check = () => turns(3).then(() => fail(new PermanentError('fraud')));
 
     test('it rejects at once, so that the handler can stop the other branches', async () => {
       const stopped = latch();
       const state = await saga.run(job =>
-        Promise.all([check(), job.step('a', () => stopped.opened)]).finally(stopped.open),
+        Promise.all([reserve(job).catch(check), stopped.opened]).finally(stopped.open),
       );
 
       expect([state, saga.errors.at(-1)]).toEqual(['failed', expect.objectContaining({ message: 'fraud' })]);
