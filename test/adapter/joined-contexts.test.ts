@@ -175,7 +175,7 @@ forEachDriver(driver => {
         em.flush()
       );
       const { ending } = await run(async em => {
-        await set(em, '10');
+        await set(em, '12.495');
         await service(own => set(own, '20'));
         await set(em, '15');
       });

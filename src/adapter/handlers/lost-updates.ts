@@ -14,6 +14,8 @@ import { rowKeyOf, snapshotOf, type Values } from '../transactions/state/entity-
 const maxProperties = 10_000;
 const maxWritesPerProperty = 1_000;
 
+const decimalFormats = new Map<number, Intl.NumberFormat>();
+
 interface Write<Writer> {
   readonly writer: Writer;
   /** The value that it has replaced. */
@@ -79,11 +81,17 @@ export class UpdateLog<Writer> {
   }
 }
 
+/** Like a database, it reads a text's digits exactly, and rounds a half away from zero. */
+function decimalFormat(scale: number): Intl.NumberFormat {
+  const options = { maximumFractionDigits: Math.min(Math.max(scale, 0), 100), signDisplay: 'negative' } as const;
+  return decimalFormats.getOrInsertComputed(scale, () => new Intl.NumberFormat('en', options));
+}
+
 /** A database rounds a decimal to its scale, and may reorder the keys of JSON. */
 function isSameValue(one: unknown, other: unknown, property: EntityProperty): boolean {
   const asStored = (value: unknown) => {
     if (typeof value !== 'string' && typeof value !== 'number') return value;
-    if (property.scale != null) return Number(value).toFixed(property.scale);
+    if (property.scale != null) return decimalFormat(property.scale).format(value as number);
 
     return typeof value === 'string' && property.customType instanceof JsonType ? parseJsonSafe<unknown>(value) : value;
   };
