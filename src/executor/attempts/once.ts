@@ -11,7 +11,8 @@ import { refuseMissingInName } from '../../core/job/missing-id.ts';
 import { returnedText, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
-import { retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
+import { nextTurn, retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { OnceCalls, RunningAttempt } from './running-attempt.ts';
 
@@ -26,8 +27,10 @@ export interface OnceParts<Em> {
 type Limits = ReturnType<typeof resolveOnce>;
 type Failure = NonNullable<ReturnType<OnceCalls['outcomeInstead']>>;
 
-/** A callback may be waiting for the code that has failed. */
-const maxDrainMs = 60_000;
+/** A callback may be waiting for the code that waits for it. */
+const maxWaitMs = 60_000;
+
+const callbackOf = new AsyncVariable<OnceCalls>();
 
 /** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */
 export class Once<Em> implements OnceCalls {
@@ -35,12 +38,11 @@ export class Once<Em> implements OnceCalls {
   readonly #lazy: LazyEm<Em>;
   readonly #steps: AttemptSteps | null;
   readonly #parts: OnceParts<Em>;
-  readonly #runningKeys = new Set<string>();
+  /** The ends of the running calls, by key. */
+  readonly #running = new Map<string, Promise<void>>();
   /** The changes that could not commit with their result. They are lost until a flush or their step writes them. */
   readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: () => boolean }> = [];
   #failure: Failure | undefined;
-  /** Set once the handler has ended without success. Aborted when no call is running. */
-  #draining: AbortController | undefined;
 
   constructor(run: RunningAttempt, lazy: LazyEm<Em>, steps: AttemptSteps | null, parts: OnceParts<Em>) {
     this.#steps = steps;
@@ -62,9 +64,18 @@ export class Once<Em> implements OnceCalls {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  async drain(): Promise<void> {
-    this.#draining = new AbortController();
-    if (this.#runningKeys.size > 0) await sleep(maxDrainMs, this.#draining.signal);
+  async untilIdle(): Promise<void> {
+    if (this.#running.size === 0) return;
+
+    const idle = new AbortController();
+    const abortIfIdle = async (): Promise<void> => {
+      await Promise.allSettled(this.#running.values());
+      // Lets each branch of the handler make its next call.
+      await nextTurn();
+      return this.#running.size === 0 ? idle.abort() : abortIfIdle();
+    };
+    void abortIfIdle();
+    await sleep(maxWaitMs, idle.signal);
   }
 
   outcomeInstead(failure: { readonly error: unknown } | undefined): Failure | undefined {
@@ -75,25 +86,32 @@ export class Once<Em> implements OnceCalls {
   async #begin<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>> {
     const isStored = this.#steps?.onceCalled();
     const limits = resolveOnce(key, options, work);
-    this.#check(this.#draining !== undefined);
+    this.#check();
     this.#refuseTransaction();
     const data = () => [this.#run.attempt.payload, ...(this.#steps?.values ?? [])];
     refuseMissingInName('The key of `job.once()`', key, data, this.#parts.environment.keylessIn(this.#lazy.em));
-    if (this.#runningKeys.has(key)) {
+    if (this.#running.has(key)) {
       throw new InvalidOptionError('key', "differ from the keys of this attempt's running `job.once()` calls", key);
     }
 
-    this.#runningKeys.add(key);
+    const ended = Promise.withResolvers<void>();
+    this.#running.set(key, ended.promise);
     const watch = this.#parts.environment.watchCallback(this.#lazy.em);
     const onMixed = ({ entity, isWritten }: CallbackChanges) =>
       void this.#uncommitted.push({ entity, isStored: () => isWritten!() || isStored?.() === true });
 
-    try {
-      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed), null);
-    } finally {
+    const end = () => {
       watch.end();
-      this.#runningKeys.delete(key);
-      if (this.#runningKeys.size === 0) this.#draining?.abort();
+      this.#running.delete(key);
+      ended.resolve();
+    };
+
+    try {
+      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed).finally(end), null);
+    } catch (error) {
+      // The error may end the attempt, whose retry would repeat the calls that haven't stored their results.
+      if (callbackOf.get() !== this) await this.untilIdle();
+      throw error;
     }
   }
 
@@ -195,7 +213,7 @@ export class Once<Em> implements OnceCalls {
         if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
       }
 
-      const returned = await watch.around(work);
+      const returned = await watch.around(() => callbackOf.run(this, work));
       this.#refuseCutShort();
       return returnedText(returned, work, 'effect', { keyless: this.#parts.environment.keylessIn(this.#lazy.em) });
     } catch (error) {
@@ -272,11 +290,11 @@ export class Once<Em> implements OnceCalls {
   }
 
   /** Throws if the attempt has lost its job or has ended, so that no query is sent for it. */
-  #check(hasHandlerEnded = false): void {
+  #check(): void {
     if (this.#run.wasAborted('lost')) {
       throw this.#run.abort('lost');
     }
-    if (this.#run.isOver || hasHandlerEnded) {
+    if (this.#run.isOver) {
       const { scope, id, attempt } = this.#run.attempt;
       const why = this.#run.isAbandoned ? 'was abandoned after its timeout' : 'was settled';
       throw new AttemptSettledError({ scope, id }, attempt, '`once()`', why);

@@ -170,7 +170,7 @@ inMemory(world => {
   });
 
   test.each<[string, (job: Flow, failed: () => void) => Promise<unknown>]>([
-    ['throws', (_, failed) => turns(3).then(() => (failed(), fail()))],
+    ['call fails', (job, failed) => job.once('mail', { ttl: '1d' }, () => turns(3).then(() => (failed(), fail())))],
     [
       'suspends the job',
       (job, failed) => job.step('a', () => turns(3).then(() => (failed(), fail())), { maxAttempts: 2 }),
@@ -186,8 +186,16 @@ inMemory(world => {
       return Promise.all([job.attempt === 1 && sibling(job, failed.open), pay('first').then(() => pay('second'))]);
     });
 
-    expect(calls).toEqual(['first 1', 'second 2']);
+    expect(calls).toEqual(['first 1', 'second 1']);
   });
+
+  test('a failed `job.once()` does not wait for the call whose callback has made it', async () => {
+    const state = await saga.run(job =>
+      job.once('all', { ttl: '1d' }, () => job.once('one', { ttl: '1d' }, async () => fail()).catch(ignore)),
+    );
+
+    expect(state).toBe('succeeded');
+  }, 30_000);
 
   describe('with an error that no step has caused', () => {
     const check = () => turns(3).then(() => fail(new PermanentError('fraud')));
