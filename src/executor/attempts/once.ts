@@ -11,7 +11,6 @@ import { refuseMissingInName } from '../../core/job/missing-id.ts';
 import { returnedText, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
-import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn, retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { OnceCalls, RunningAttempt } from './running-attempt.ts';
@@ -27,10 +26,8 @@ export interface OnceParts<Em> {
 type Limits = ReturnType<typeof resolveOnce>;
 type Failure = NonNullable<ReturnType<OnceCalls['outcomeInstead']>>;
 
-/** A callback may be waiting for the code that waits for it. */
+/** A callback may be waiting for a suspended step. */
 const maxWaitMs = 60_000;
-
-const callbackOf = new AsyncVariable<OnceCalls>();
 
 /** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */
 export class Once<Em> implements OnceCalls {
@@ -100,18 +97,12 @@ export class Once<Em> implements OnceCalls {
     const onMixed = ({ entity, isWritten }: CallbackChanges) =>
       void this.#uncommitted.push({ entity, isStored: () => isWritten!() || isStored?.() === true });
 
-    const end = () => {
+    try {
+      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed), null);
+    } finally {
       watch.end();
       this.#running.delete(key);
       ended.resolve();
-    };
-
-    try {
-      return storedValue<T>(await this.#valueOf(key, limits, work, watch, onMixed).finally(end), null);
-    } catch (error) {
-      // The error may end the attempt, whose retry would repeat the calls that haven't stored their results.
-      if (callbackOf.get() !== this) await this.untilIdle();
-      throw error;
     }
   }
 
@@ -213,7 +204,7 @@ export class Once<Em> implements OnceCalls {
         if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
       }
 
-      const returned = await watch.around(() => callbackOf.run(this, work));
+      const returned = await watch.around(work);
       this.#refuseCutShort();
       return returnedText(returned, work, 'effect', { keyless: this.#parts.environment.keylessIn(this.#lazy.em) });
     } catch (error) {

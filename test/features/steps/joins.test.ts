@@ -169,13 +169,7 @@ inMemory(world => {
     expect([state, String(saga.errors.at(-1))]).toEqual(['failed', expect.stringContaining('after a step had failed')]);
   });
 
-  test.each<[string, (job: Flow, failed: () => void) => Promise<unknown>]>([
-    ['call fails', (job, failed) => job.once('mail', { ttl: '1d' }, () => turns(3).then(() => (failed(), fail())))],
-    [
-      'suspends the job',
-      (job, failed) => job.step('a', () => turns(3).then(() => (failed(), fail())), { maxAttempts: 2 }),
-    ],
-  ])('`job.once()` stores its result if a sibling %s', async (_, sibling) => {
+  test('running `job.once()` calls store their results if a sibling suspends the job', async () => {
     const [failed, calls] = [latch(), [] as string[]];
     await saga.run(job => {
       const pay = (key: string) =>
@@ -183,19 +177,12 @@ inMemory(world => {
           calls.push(`${key} ${job.attempt}`);
           await failed.opened.then(() => turns(30));
         });
-      return Promise.all([job.attempt === 1 && sibling(job, failed.open), pay('first').then(() => pay('second'))]);
+      const retried = job.step('a', () => turns(3).then(() => (failed.open(), fail())), { maxAttempts: 2 });
+      return Promise.all([retried, pay('first').then(() => pay('second'))]);
     });
 
     expect(calls).toEqual(['first 1', 'second 1']);
   });
-
-  test('a failed `job.once()` does not wait for the call whose callback has made it', async () => {
-    const state = await saga.run(job =>
-      job.once('all', { ttl: '1d' }, () => job.once('one', { ttl: '1d' }, async () => fail()).catch(ignore)),
-    );
-
-    expect(state).toBe('succeeded');
-  }, 30_000);
 
   describe('with an error that no step has caused', () => {
     const check = () => turns(3).then(() => fail(new PermanentError('fraud')));
