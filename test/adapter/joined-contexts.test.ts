@@ -169,6 +169,16 @@ forEachDriver(driver => {
       expect([ending, Number((await bank.account()).fees)]).toEqual(['committed', 10]);
     });
 
+    test('calls in turn may restore JSON whose keys the database reorders', async () => {
+      const set = (isLocked: boolean) =>
+        service(async em => (((await em.findOneOrFail(Account, 'a')).lock = { isLocked, by: 'a' }), em.flush()));
+      const { ending } = await run(async () => {
+        for (const isLocked of [true, false, true, false]) await set(isLocked);
+      });
+
+      expect([ending, (await bank.account()).lock]).toEqual(['committed', { isLocked: false, by: 'a' }]);
+    });
+
     test('a lost update of a decimal is refused, whatever its digits', async () => {
       const set = async (em: EntityManager, fees: string) => (
         ((await em.findOneOrFail(Account, 'a')).fees = fees),

@@ -21,6 +21,7 @@ export class Account {
   balance!: number;
   failures!: number;
   fees?: string;
+  lock?: object | null;
   entries!: Collection<Entry>;
 }
 
@@ -38,6 +39,7 @@ const accountSchema = defineEntity({
     balance: p.integer(),
     failures: p.integer(),
     fees: p.decimal().precision(8).scale(2).default('0.00'),
+    lock: p.json().nullable(),
     entries: () => p.oneToMany(Entry).mappedBy('account'),
   },
 });

@@ -81,7 +81,7 @@ export class UpdateLog<Writer> {
   }
 }
 
-/** Like a database, it reads a text's digits exactly, and rounds a half away from zero. */
+/** `Intl` rounds a string's exact digits half away from zero, as a database does. `toFixed()` rounds the binary value. */
 function decimalFormat(scale: number): Intl.NumberFormat {
   const options = { maximumFractionDigits: Math.min(Math.max(scale, 0), 100), signDisplay: 'negative' } as const;
   return decimalFormats.getOrInsertComputed(scale, () => new Intl.NumberFormat('en', options));

@@ -26,7 +26,7 @@ export interface OnceParts<Em> {
 type Limits = ReturnType<typeof resolveOnce>;
 type Failure = NonNullable<ReturnType<OnceCalls['outcomeInstead']>>;
 
-/** A callback may be waiting for a suspended step. */
+/** The wait for running calls is limited, because a callback may be awaiting a suspended step, which never settles. */
 const maxWaitMs = 60_000;
 
 /** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */

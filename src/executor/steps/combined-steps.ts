@@ -4,8 +4,8 @@ import type { StepCall } from './step-calls.ts';
 import type { StepSequence } from './step-sequence.ts';
 
 /**
- * Fails the job if its handler passes steps to `Promise.race()` or `Promise.any()`, whose winner depends on timing. A pool that limits
- * concurrency is safe, because it ignores the winner. Its steps have suffixes.
+ * Fails the job if its handler passes steps to `Promise.race()` or `Promise.any()`, whose winner depends on timing.
+ * A pool that limits concurrency is safe, because it ignores the winner. Its steps have suffixes.
  */
 export class CombinedSteps {
   readonly #sequence: StepSequence;

@@ -31,7 +31,10 @@ function patch(): void {
   });
 }
 
-/** Lazily, so that an invalid argument rejects the promise as usual. A thenable, such as knex's builder, must run once. */
+/**
+ * Iteration is lazy, so that an invalid argument rejects the promise as usual. A thenable, such as knex's builder, is
+ * converted here, because it would otherwise run twice.
+ */
 function* collecting(given: Iterable<unknown>, promises: Array<Promise<unknown>>): Iterable<unknown> {
   for (const each of given) {
     const promise = each instanceof Promise ? each : Promise.resolve(each);

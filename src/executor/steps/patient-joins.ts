@@ -63,7 +63,7 @@ export class PatientJoins implements JoinWatcher {
     const errors = new Map<number, unknown>();
     const releases = [finalFailures.holdBack(first)];
     const noted = branches.map(async (branch, index) => {
-      // A step's promise would take a `catch()` for the handler's.
+      // `catch()` on a step's promise would count as the handler's own error handling.
       const [ended] = await Promise.allSettled([branch]);
       if (ended.status === 'fulfilled' || !this.#waiting.has(wait)) return;
 
@@ -88,7 +88,7 @@ export class PatientJoins implements JoinWatcher {
     throw transient === undefined ? first : transient[1];
   }
 
-  /** Waits for the end of the branches, or for a period without steps. */
+  /** Waits for the end of the branches, or for a period without steps. @returns true if neither came in time */
   async #staysBusy(ended: AbortSignal): Promise<boolean> {
     for (let period = 0; period < maxPeriods; period++) {
       const [calls, wasRunning] = [this.#calls, this.#attempt.inFlight.size > 0];
@@ -99,14 +99,11 @@ export class PatientJoins implements JoinWatcher {
     return true;
   }
 
-  #isOfStep(error: unknown): boolean {
-    return this.#attempt.finalFailures.causing(error).length > 0;
-  }
-
   /** A branch that the program has aborted would end in the same way again. */
   #isTransient(error: unknown): boolean {
     const isAbort = (error as Error | undefined)?.name === 'AbortError';
-    return !isAbort && !this.#isOfStep(error) && classify(error, 0).kind !== 'permanent';
+    const isOfStep = this.#attempt.finalFailures.causing(error).length > 0;
+    return !isAbort && !isOfStep && classify(error, 0).kind !== 'permanent';
   }
 }
 
@@ -114,7 +111,7 @@ function busyError(cause: unknown): Error {
   return permanentStepError(
     '',
     'A branch of `Promise.all()` still runs steps 60 s after another has failed, so they could follow the compensation. ' +
-      'Use `job.parallel()`, and stop the other branches from the one that fails.',
+      'Use `job.parallel()`, and let the failing branch abort the others.',
     { cause },
   );
 }

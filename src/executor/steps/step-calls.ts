@@ -44,21 +44,12 @@ export function lateCallError(call: Call): StepError {
   return new StepError(String(call.name ?? ''), message);
 }
 
-export function branchCompletionError(): StepError {
+/** A completion would skip the handler's compensation, and a wait would postpone it. */
+export function branchCallError(call: Call): StepError {
   return permanentStepError(
-    '',
-    `${methodOf(completion)} was called in a branch of \`Promise.all()\` after a step had failed. Call it after the branches have ended.`,
+    String(call.name ?? ''),
+    `${methodOf(call)} was called in a branch of \`Promise.all()\` after a step had failed. Call it after the branches have ended.`,
   );
-}
-
-/** The wait would postpone the handler's compensation until it has ended. */
-export function refuseWaitInJoin(call: Call): void {
-  if (call.is === 'wait') {
-    throw permanentStepError(
-      String(call.name),
-      `${methodOf(call)} was called in a branch of \`Promise.all()\` after a step had failed. Call it after the branches have ended.`,
-    );
-  }
 }
 
 /** Refuses these calls even if no other step is running, because that depends on timing, and differs in a replay. */
