@@ -11,6 +11,7 @@ import { refuseMissingInName } from '../../core/job/missing-id.ts';
 import { returnedText, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
+import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn, retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { OnceCalls, RunningAttempt } from './running-attempt.ts';
@@ -29,6 +30,8 @@ type Failure = NonNullable<ReturnType<OnceCalls['outcomeInstead']>>;
 /** The wait for running calls is limited, because a callback may be awaiting a suspended step, which never settles. */
 const maxWaitMs = 60_000;
 
+const callbackOf = new AsyncVariable<OnceCalls>();
+
 /** Implements `job.once()` for one attempt: claims an idempotency key, runs the side effect and stores its result. */
 export class Once<Em> implements OnceCalls {
   readonly #run: RunningAttempt;
@@ -39,6 +42,7 @@ export class Once<Em> implements OnceCalls {
   readonly #running = new Map<string, Promise<void>>();
   /** The changes that could not commit with their result. They are lost until a flush or their step writes them. */
   readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: () => boolean }> = [];
+  readonly #waitEnded = new AbortController();
   #failure: Failure | undefined;
 
   constructor(run: RunningAttempt, lazy: LazyEm<Em>, steps: AttemptSteps | null, parts: OnceParts<Em>) {
@@ -61,18 +65,21 @@ export class Once<Em> implements OnceCalls {
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
+  stepCalled(): void {
+    if (callbackOf.get() === this) this.#waitEnded.abort();
+  }
+
   async untilIdle(): Promise<void> {
     if (this.#running.size === 0) return;
 
-    const idle = new AbortController();
     const abortIfIdle = async (): Promise<void> => {
       await Promise.allSettled(this.#running.values());
       // Lets each branch of the handler make its next call.
       await nextTurn();
-      return this.#running.size === 0 ? idle.abort() : abortIfIdle();
+      return this.#running.size === 0 ? this.#waitEnded.abort() : abortIfIdle();
     };
     void abortIfIdle();
-    await sleep(maxWaitMs, idle.signal);
+    await sleep(maxWaitMs, this.#waitEnded.signal);
   }
 
   outcomeInstead(failure: { readonly error: unknown } | undefined): Failure | undefined {
@@ -204,7 +211,7 @@ export class Once<Em> implements OnceCalls {
         if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
       }
 
-      const returned = await watch.around(work);
+      const returned = await watch.around(() => callbackOf.run(this, work));
       this.#refuseCutShort();
       return returnedText(returned, work, 'effect', { keyless: this.#parts.environment.keylessIn(this.#lazy.em) });
     } catch (error) {

@@ -36,6 +36,7 @@ export interface SteppedAttempt {
   readonly isOver: boolean;
   readonly isCompleting: boolean;
   readonly isAbandoned: boolean;
+  readonly once: { stepCalled(): void } | null;
   wasAborted(why: AbortWhy): boolean;
   abort(why: AbortWhy): Error;
   lose(): Error;

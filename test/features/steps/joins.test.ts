@@ -184,6 +184,12 @@ inMemory(world => {
     expect(calls).toEqual(['first 1', 'second 1']);
   });
 
+  test('a suspension does not wait for the `job.once()` whose callback has caused it', async () => {
+    const state = await saga.run(job => job.once('key', { ttl: '1d' }, () => job.sleep('a', '1m')));
+
+    expect(state).toBe('succeeded');
+  }, 30_000);
+
   describe('with an error that no step has caused', () => {
     const check = () => turns(3).then(() => fail(new PermanentError('fraud')));
 
