@@ -25,8 +25,8 @@ export type Outcome =
   | { readonly kind: 'result_invalid'; readonly error: unknown }
   /** The timeout expired before the handler ended. An abandoned handler may still be running. */
   | { readonly kind: 'timed_out'; readonly error: unknown; readonly isAbandoned?: boolean }
-  /** An abort may have cut the callback of `job.once()` short, so only an operator may run the job again. */
-  | { readonly kind: 'held'; readonly error: unknown; readonly reason: 'timeout' | 'shutdown' }
+  /** Nobody knows how far a callback of `job.once()` got, so only an operator may run the job again. */
+  | { readonly kind: 'held'; readonly error: unknown; readonly reason: 'timeout' | 'shutdown' | 'handler_error' }
   /** A cancellation was requested, the signal was aborted, and the handler threw. */
   | { readonly kind: 'cancelled'; readonly error: unknown };
 

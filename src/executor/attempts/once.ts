@@ -42,6 +42,8 @@ export class Once<Em> implements OnceCalls {
   readonly #running = new Map<string, Promise<void>>();
   /** The changes that could not commit with their result. They are lost until a flush or their step writes them. */
   readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: () => boolean }> = [];
+  /** The keys whose callback has begun, and whose result isn't stored yet. */
+  readonly #unstored = new Set<string>();
   readonly #waitEnded = new AbortController();
   #failure: Failure | undefined;
 
@@ -87,6 +89,12 @@ export class Once<Em> implements OnceCalls {
     return this.#failure ?? (lost && failure && { kind: 'threw', error: mixedError(lost.entity, failure.error) });
   }
 
+  outcomeInsteadOfRetry(error: unknown): Failure | undefined {
+    return this.#unstored.size > 0 && this.#run.attempt.onInterrupt === 'hold'
+      ? { kind: 'held', reason: 'handler_error', error: unfinishedError(error) }
+      : undefined;
+  }
+
   async #begin<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>> {
     const isStored = this.#steps?.onceCalled();
     const limits = resolveOnce(key, options, work);
@@ -109,6 +117,7 @@ export class Once<Em> implements OnceCalls {
     } finally {
       watch.end();
       this.#running.delete(key);
+      this.#unstored.delete(key);
       ended.resolve();
     }
   }
@@ -205,16 +214,19 @@ export class Once<Em> implements OnceCalls {
 
   async #work(key: string, watch: ChangeWatch, work: () => unknown): Promise<string | null> {
     try {
+      this.#check();
       // A handler may still compensate after a cancel. Otherwise an effect begins only if its result can be stored.
       if (!this.#run.wasAborted('cancelled')) {
         this.throwIfFailed();
         if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
       }
 
+      this.#unstored.add(key);
       const returned = await watch.around(() => callbackOf.run(this, work));
       this.#refuseCutShort();
       return returnedText(returned, work, 'effect', { keyless: this.#parts.environment.keylessIn(this.#lazy.em) });
     } catch (error) {
+      this.#unstored.delete(key);
       await this.#release(key);
       throw error;
     }
@@ -315,6 +327,15 @@ function cutShortError(cause: unknown): PermanentError {
     'The callback of `job.once()` returned after `job.signal` had fired, so its work may be incomplete, and no result ' +
       'was stored. Check its effect before you retry the job, which calls it again. If it is safe to repeat, end it ' +
       'with `job.signal.throwIfAborted()`.',
+    { cause },
+  );
+}
+
+function unfinishedError(cause: unknown): PermanentError {
+  return new PermanentError(
+    'The handler threw while a callback of `job.once()` was running, so no result was stored. Check its effect before ' +
+      'you retry the job, which calls it again. Await all such calls, as with `Promise.allSettled()`, or set ' +
+      "`onInterrupt: 'requeue'` if they are safe to repeat.",
     { cause },
   );
 }
