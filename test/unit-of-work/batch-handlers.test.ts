@@ -106,7 +106,7 @@ forEachDriver(driver => {
     });
   });
 
-  test('a schema runs once per message, in the transaction', async () => {
+  test('a schema runs once for the key, and once in the transaction', async () => {
     const seen: boolean[] = [];
     const schema = z.unknown().refine(() => seen.push(app.em.isInTransaction()));
     const handler = messageBatchHandler(defineMessage({ name: 'paid', schema, key: () => 'same' }), {}, record);
@@ -114,7 +114,7 @@ forEachDriver(driver => {
       .jobs()
       .unitOfWork.consumeBatch([named('paid', 'a'), named('paid', 'b')], 'billing', routeMessages([handler]));
 
-    expect(seen).toEqual([true, true]);
+    expect(seen).toEqual([false, false, true, true]);
   });
 
   describe("without `key`, a definition's key", () => {
@@ -178,10 +178,13 @@ forEachDriver(driver => {
       expect(results).toMatchObject(Array(6).fill({ outcome: 'processed' }));
     });
 
-    test('makes no message `busy` behind a failed one', async () => {
-      const results = await consume('placed1 sent1', routeMessages([messageBatchHandler(placed, {}, fail), onSent!]));
+    test('makes the later messages of its key `busy` behind a failed one', async () => {
+      const results = await consume(
+        'placed1 sent1 sent2',
+        routeMessages([messageBatchHandler(placed, {}, fail), onSent!]),
+      );
 
-      expect(results.map(({ outcome }) => outcome)).toEqual(['failed', 'processed']);
+      expect(results.map(({ outcome }) => outcome)).toEqual(['failed', 'busy', 'processed']);
     });
 
     test('rejects no message if it throws', async () => {
