@@ -16,9 +16,9 @@ import type { JobsTelemetry } from './core/telemetry/telemetry.ts';
 export interface JobsOutbox extends OutboxControl {
   /**
    * Adds an outgoing message, and enqueues its subscribers, in the open transaction of `em`: they are stored only if
-   * that transaction commits. Adding the same message again has no effect. With a `key`, update the related rows first:
-   * their locks determine the order of concurrent transactions.
-   * If `unit.outbox.add()` has buffered a message with the same key, this one is written behind it, at the commit.
+   * that transaction commits. Adding the same message again has no effect. A message with a `key`, and an ordered
+   * subscriber's job, are inserted at the commit, after the flush, so they follow the order of the transactions' writes.
+   * Their conflicts with stored ones then fail the commit instead of this call.
    *
    * @throws InvalidMessageError, TransactionRequiredError, EntityManagerMismatchError before any SQL
    * @throws InvalidSubmissionError before any SQL, if a subscriber refuses the payload

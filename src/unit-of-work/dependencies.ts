@@ -1,13 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { OwnSession } from '../adapter/connection/sessions.ts';
 import type { SqlDialect } from '../adapter/sql/dialect.ts';
-import type { Tables } from '../adapter/sql/tables.ts';
 import type { SendingDialect } from '../adapter/store/write-messages.ts';
 import type { AcquireTimeout } from '../adapter/connection/run.ts';
 import type { Clock, Micros } from '../core/basics/clock.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { StageResult } from '../core/job/snapshot.ts';
-import type { Submission } from '../core/job/submission.ts';
 import type { ConnectionBudget } from '../core/loops/connection-budget.ts';
 import type { Traced } from '../core/messages/publication.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
@@ -29,8 +27,8 @@ export interface UnitOfWorkDependencies<Em> {
   refuseAmbientTransaction(operation: string): void;
   /** `jobs.stage()`: enqueues one job or several, in the EntityManager's transaction. */
   stage(em: Em, ...given: readonly unknown[]): Promise<StageResult | StageResult[]>;
-  /** Enqueues the subscribers of `unit.outbox.add()`, after the unit's final flush. */
-  stageBuffered(em: Em, submissions: readonly Submission[], tables: Tables): Promise<void>;
+  /** Enqueues the subscribers of a unit's messages, after its final flush. */
+  stageBuffered(em: Em): Promise<void>;
   readonly traced: Traced;
   /** Notifies the outbox relays (`jobs.relay()`) that messages were committed, none due before `since`. */
   notifyRelays(since: Micros): void;

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import type { Message, Unit } from '../../src/index.ts';
+import { testJobs } from '../../src/testing/index.ts';
 import { idsIn, jobIds, openHost, orderIds, sentDuring, useHost } from '../adapter/staging/host.ts';
 import { anOrder } from '../adapter/staging/order.ts';
 import { Log } from '../executor/support/log.ts';
@@ -84,7 +85,11 @@ forEachServer(server => {
     test("doesn't wait for an open transaction with neighbouring ids and keys", async () => {
       const own = await openHost(host);
       const addTo = (em: EntityManager, id: string) =>
-        impatiently(em, () => own.jobs.outbox.add(em, aMessage({ id }), { key: id[0]! }));
+        impatiently(em, async () => {
+          await own.jobs.outbox.add(em, aMessage({ id }), { key: id[0]! });
+          // This inserts the message, as the commit would.
+          await testJobs(own.jobs).staged(em);
+        });
 
       await withRival(own, rival =>
         withRival(own, async em => {

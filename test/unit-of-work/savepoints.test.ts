@@ -21,10 +21,7 @@ forEachDriver(driver => {
     (id: string, content = '') =>
     () =>
       unit.outbox.add(aMessage({ id, content }), { key: 'k' });
-  const addDirectly =
-    (id: string, key = 'k') =>
-    () =>
-      jobs.outbox.add(app.em, aMessage({ id, content: '' }), { key });
+  const addDirectly = (id: string) => () => jobs.outbox.add(app.em, aMessage({ id, content: '' }), { key: 'k' });
   const stage = (id: string) => () => unit.stage(plainJob.create({}, { id }));
   const inOrder = (actions: Action[]) => async () => {
     for (const action of actions) await action();
@@ -152,15 +149,6 @@ forEachDriver(driver => {
 
     test('refuse two messages with one id', async () => {
       expect(await consume(add('a', 'other'), addDirectly('a'))).toEqual(failure('MESSAGE_CONTRACT'));
-    });
-
-    test("don't delay the row of another key", async () => {
-      let rows: unknown;
-      await consume(add('a'), addDirectly('b', 'other'), async () => {
-        rows = await app.em.execute('select id from durable_outbox_message');
-      });
-
-      expect(rows).toEqual([{ id: 'b' }]);
     });
   });
 

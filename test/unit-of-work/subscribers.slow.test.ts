@@ -140,15 +140,20 @@ forEachDriver(driver => {
       app.em.fork().transactional(em => jobs.outbox.addAndFlush(em, messages).catch(({ code }) => code));
 
     test("sends no message whose subscriber's job was refused", async () => {
-      await jobs.submit(book.create({ other: true }, { id: 'm:book' }));
+      await jobs.submit(plainJob.create({ other: true }, { id: 'm:plain' }));
 
-      expect(await caught(paid.create({}, { id: 'm' }))).toBe('JOB_IDENTITY_CONFLICT');
+      expect(await caught(placed.create({}, { id: 'm' }))).toBe('JOB_IDENTITY_CONFLICT');
       expect((await rows()).outbox).toEqual([]);
     });
 
     test('stores no message of the list, and keeps the stored ones', async () => {
       await caught(aMessage({ id: 'b' }), aMessage({ id: 'c' }));
-      const list = [paid.create({}, { id: 'a' }), aMessage({ id: 'b' }), paid.create({}, { id: 'c' })];
+      const list = [
+        paid.create({}, { id: 'a' }),
+        aMessage({ id: 'd' }),
+        aMessage({ id: 'b' }),
+        placed.create({}, { id: 'c' }),
+      ];
 
       expect(await caught(...list)).toBe('MESSAGE_CONTRACT');
       expect(await rows()).toEqual({ outbox: ['b', 'c'], jobs: [] });

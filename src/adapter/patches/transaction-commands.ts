@@ -5,7 +5,7 @@ import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction, type KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
 import { ormConnectionOf, type BeginOptions, type OrmConnection } from '../drivers/mikro-orm.ts';
-import { pendingCalls, serialize } from '../transactions/state/pending-calls.ts';
+import { pendingCalls, serialize, writePendingMessages } from '../transactions/state/pending-calls.ts';
 import {
   recordOf,
   type Boundary,
@@ -160,7 +160,13 @@ function sendRollbackToSavepoint(record: TransactionRecord, send: Send, name: st
 
 function sendCommit(record: TransactionRecord, send: Send): Promise<unknown> {
   const commit = () => record.shared.aroundCommit?.(send) ?? send();
-  return record.ownBoundary === undefined ? commit() : sendOwnCommit(record.ownBoundary, commit);
+  if (record.ownBoundary !== undefined) return sendOwnCommit(record.ownBoundary, commit);
+
+  // Messages are left only if the application commits through the driver, which emits no event.
+  const { transaction } = record;
+  const fail = (error: unknown) =>
+    isKnexTransaction(transaction) ? transaction.rollback(error) : Promise.reject(error as Error);
+  return writePendingMessages(record)?.then(commit, fail) ?? commit();
 }
 
 /** The ORM's subscribers can await a joined context, so it leaves after the last of them, and learns the result before the next. */

@@ -18,6 +18,7 @@ import {
 } from '../sql/outbox.ts';
 import type { Session } from '../sql/session.ts';
 import type { Raw } from '../sql/statement.ts';
+import type { Tables } from '../sql/tables.ts';
 
 /** A message with its creation time, which orders it among the messages with the same ordering key (`key`). */
 export interface PendingMessage extends FrozenMessage {
@@ -69,6 +70,33 @@ export async function writeMessages(
   return soonest(placed.map(({ nextSendAt }) => nextSendAt)) ?? now;
 }
 
+/**
+ * Inserts rows that were left for the commit, each in its own outbox.
+ *
+ * @param last inserts the last batch, if that belongs to these tables
+ * @returns the earliest due time
+ */
+export async function writePendingRows(
+  session: Omit<Sending, 'tables'>,
+  rows: ReadonlyArray<{ readonly message: PendingMessage; readonly tables: Tables }>,
+  now: Micros,
+  last?: { readonly tables: Tables; readonly insert: InsertMessages | undefined },
+): Promise<Micros> {
+  let since = now;
+  // Only neighbours share a statement, because one table can have two names: with and without its schema.
+  for (let start = 0, end = 0; start < rows.length; start = end) {
+    const { tables } = rows[start]!;
+    while (rows[end]?.tables.outbox.sql === tables.outbox.sql) end++;
+
+    const messages = distinctMessages(rows.slice(start, end).map(({ message }) => message));
+    const isLast = end === rows.length && tables.outbox.sql === last?.tables.outbox.sql;
+    const options = { insertLast: isLast ? last.insert : undefined };
+    since = Math.min(since, await writeMessages({ ...session, tables }, messages, now, options));
+  }
+
+  return since;
+}
+
 /** Deletes the messages that a failed call has inserted. */
 export async function undoMessages({ tables, write }: Sending, ids: readonly string[]): Promise<void> {
   try {
@@ -79,8 +107,8 @@ export async function undoMessages({ tables, write }: Sending, ids: readonly str
 }
 
 /** Keeps the first message of each id. @throws MessageContractError if a later one differs */
-export function distinctMessages(messages: readonly FrozenMessage[]): FrozenMessage[] {
-  const byId = new Map<string, FrozenMessage>();
+export function distinctMessages<M extends FrozenMessage>(messages: readonly M[]): M[] {
+  const byId = new Map<string, M>();
   for (const message of messages) {
     const first = byId.get(message.id);
     if (first === undefined) byId.set(message.id, message);

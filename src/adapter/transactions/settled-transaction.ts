@@ -5,7 +5,7 @@ import { canCancel, makeCancellable } from '../patches/cancellable-statements.ts
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from './state/entity-graph.ts';
-import { trackedCalls } from './state/pending-calls.ts';
+import { trackedCalls, writePendingMessages } from './state/pending-calls.ts';
 import { recordOf, type DriverTransaction } from './state/transaction-record.ts';
 import { followRemovals, removalsCommitted } from '../handlers/inherited-removals.ts';
 import { addedDuringFlush, changedIn } from '../handlers/pending-changes.ts';
@@ -72,7 +72,9 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       ]);
       if (changed.length > 0) await flushHookChanges(transaction, changed);
       // A `stage()` that wasn't awaited must still find the job running, or it would take the job's `dedupe` key.
-      await trackedCalls(transaction.getTransactionContext<DriverTransaction>()!);
+      const record = recordOf(transaction.getTransactionContext<DriverTransaction>()!);
+      await trackedCalls(record.transaction);
+      await writePendingMessages(record);
     },
     writeOutcome: value => settle(storeIn(transaction), value),
     onCommit: committing => {

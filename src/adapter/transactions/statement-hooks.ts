@@ -68,6 +68,11 @@ function hookOf(em: EntityManager): StatementHook {
       return boundary.contexts.holdsLocks && !isInside ? rollBackIfStuck(ormConnectionOf(em), boundary, sent) : sent;
     };
 
-    return hook?.({ isRead, isChange, transaction }, inTurn) ?? inTurn(transaction);
+    const run = () => hook?.({ isRead, isChange, transaction }, inTurn) ?? inTurn(transaction);
+    const pending = transaction && recordOf(transaction).shared.pendingMessages;
+
+    return pending?.write !== undefined && pending.mustPrecede(sql)
+      ? pending.write(transaction!, 'early').then(run)
+      : run();
   };
 }

@@ -2,7 +2,8 @@
 //
 // A call such as `jobs.stage()` writes its rows at once, on the transaction's connection, and leaves its events
 // (`commitCallbacks`) and notifications (`changedJobs`) for the commit. Each transaction and savepoint has a
-// `TransactionRecord`, and these lists are in `record.shared`, which a transaction shares with its savepoints.
+// `TransactionRecord`, and these lists are in `record.shared`, which a transaction shares with its savepoints. So are
+// the outbox messages with a key (`pendingMessages`), which are inserted just before the commit.
 //
 // The library sees each end of a transaction at three depths, as here for a commit:
 //
@@ -33,7 +34,13 @@ import { orderStatements, refuseAfterRollback } from '../patches/refuse-after-ro
 import { interceptCommands, wrapConnection } from '../patches/transaction-commands.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { assertNotAbortedInKysely, joinedContexts } from './state/open-transaction.ts';
-import { assertNoSavepointConflict, pendingCalls, startSavepointLog, throwUnhandled } from './state/pending-calls.ts';
+import {
+  assertNoSavepointConflict,
+  pendingCalls,
+  startSavepointLog,
+  throwUnhandled,
+  writePendingMessages,
+} from './state/pending-calls.ts';
 import { recordOf, type DriverTransaction, type TransactionRecord } from './state/transaction-record.ts';
 import { flushBegins } from './state/running-flushes.ts';
 import { innerTurnEnded, savepointsEnded, turnToWrite } from './state/savepoint-turns.ts';
@@ -145,7 +152,9 @@ function beforeBegin(em: EntityManager): Promise<void> | void {
 }
 
 /** Keeps statements from escaping a later rollback, which MikroORM 6's `sqlite3` driver would allow. */
-function afterBegin({ transaction }: TransactionRecord): Promise<void> | void {
+function afterBegin(record: TransactionRecord): Promise<void> | void {
+  const { transaction } = record;
+  record.emitsEvents = true;
   if (isKnexTransaction(transaction)) return orderStatements(transaction);
 }
 
@@ -240,19 +249,23 @@ async function beforeCommit(em: EntityManager, record: TransactionRecord): Promi
   const series = runningSeriesOf(em);
   if (series !== undefined) await series.committing();
 
-  // 2. On PostgreSQL, arrange that a NOTIFY of the due jobs follows the COMMIT in the same round trip. It is outside the
-  //    transaction, and can't fail it. This precedes step 3, so that a call that begins meanwhile is waited for too.
+  // 2. Insert the ordered outbox messages and subscribers' jobs. A job, step or unit of work does that before its outcome.
+  const writing = record.ownBoundary === undefined ? writePendingMessages(record) : undefined;
+  if (writing !== undefined) await writing;
+
+  // 3. On PostgreSQL, arrange that a NOTIFY of the due jobs follows the COMMIT in the same round trip. It is outside the
+  //    transaction, and can't fail it. This precedes step 4, so that a call that begins meanwhile is waited for too.
   for (const changed of shared.changedJobs) {
     await changed.notifyWithCommit(transaction);
   }
 
-  // 3. Wait for calls such as `jobs.stage()` that weren't awaited, which could otherwise be half committed.
+  // 4. Wait for calls such as `jobs.stage()` that weren't awaited, which could otherwise be half committed.
   if (shared.lastCall !== undefined) await pendingCalls(transaction);
 
-  // 4. Throw the error of a call that failed and that nobody awaited or caught, so that no row commits without its job.
+  // 5. Throw the error of a call that failed and that nobody awaited or caught, so that no row commits without its job.
   if (record.trackedCalls !== undefined) await throwUnhandled(transaction);
 
-  // 5. Throw if a savepoint's rollback has undone a write made outside it, as in another branch of a `Promise.all()`.
+  // 6. Throw if a savepoint's rollback has undone a write made outside it, as in another branch of a `Promise.all()`.
   if (shared.savepointLog !== undefined || shared.hasLostWrite) await assertNoSavepointConflict(transaction);
 
   if (record.isOpen) record.commitState = 'checked';

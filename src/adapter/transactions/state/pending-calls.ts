@@ -56,6 +56,27 @@ export function trackedCalls(transaction: DriverTransaction): Promise<unknown> |
   return recordOf(transaction).trackedCalls;
 }
 
+/** Inserts the messages that `jobs.outbox.add()` has left for the commit, and makes later calls insert at once. */
+export function writePendingMessages(record: TransactionRecord): Promise<void> | undefined {
+  const { shared } = record;
+  const write = shared.pendingMessages?.write;
+  if (write === undefined || shared.addsAtOnce) {
+    shared.addsAtOnce = true;
+    return undefined;
+  }
+
+  // A call that wasn't awaited may still fail, and its message must not be written then.
+  return Promise.resolve(record.trackedCalls).then(async () => {
+    const written = write(record.transaction, 'all');
+    shared.addsAtOnce = true;
+    await written.catch((error: unknown) => {
+      // A second `em.commit()` must fail too.
+      shared.addsAtOnce = false;
+      throw error;
+    });
+  });
+}
+
 /**
  * Call this before a transaction or savepoint commits.
  *

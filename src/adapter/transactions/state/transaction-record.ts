@@ -1,10 +1,8 @@
 import type { UnitOfWork } from '@mikro-orm/core';
-import type { Submission } from '../../../core/job/submission.ts';
-import type { Publication } from '../../../core/messages/publication.ts';
 import type { KnexTransaction } from '../../drivers/knex.ts';
 import type { KyselyTransaction } from '../../drivers/kysely.ts';
-import type { Tables } from '../../sql/tables.ts';
 import type { MysqlTransactionGuard } from './mysql-guard.ts';
+import type { PendingMessages } from './pending-messages.ts';
 import type { SavepointLog } from './savepoint-log.ts';
 
 /** The driver's object for a transaction or savepoint: Kysely's with MikroORM 7, knex's with MikroORM 6. */
@@ -48,6 +46,8 @@ export class TransactionRecord {
   commitState: 'checked' | 'committed' | undefined;
   /** The library has begun to write the outcome of a job, step or unit of work, so the commit is next. */
   hasOutcome = false;
+  /** MikroORM has reported its beginning, and so will report its commit. It doesn't for one of Kysely or knex. */
+  emitsEvents = false;
   /** `interceptCommands` has replaced its methods. */
   isIntercepted = false;
   /** A savepoint in which the library refuses statements after its rollback, because Kysely would send them. */
@@ -116,8 +116,9 @@ class SharedState {
   lockedKeys: Set<string> | undefined;
   /** PostgreSQL: wraps the driver's commit, to send a notification in its round trip. */
   aroundCommit: ((commit: () => Promise<unknown>) => Promise<unknown>) | undefined;
-  /** Set while a unit of work accepts messages. */
-  messageBuffer: MessageBuffer | undefined;
+  pendingMessages: PendingMessages | undefined;
+  /** `jobs.outbox.add()` inserts at once, because the final flush is over, or the testing kit runs jobs in the transaction. */
+  addsAtOnce = false;
   readonly commitCallbacks: CommitCallback[] = [];
   readonly changedJobs: ChangedJobs[] = [];
 }
@@ -196,25 +197,4 @@ export interface ChangedJobs {
   notifyWithCommit(transaction: DriverTransaction): Promise<void> | undefined;
   /** Wakes executors, merges the jobs of `dedupe` keys, and resolves dependencies. */
   afterCommit(): Promise<void>;
-}
-
-/**
- * The messages of `unit.outbox.add()` and their subscribers' jobs, which a unit of work writes just before its commit.
- * `jobs.outbox.add()` and `stage()` insert at once, so they consult the buffer to avoid overtaking an entry with their
- * key.
- */
-export interface MessageBuffer {
-  /** Takes the messages if one must follow a buffered one, and returns whether it did. @throws MessageContractError */
-  defer(publications: readonly Publication[], tables: Tables, addedIn: TransactionRecord): boolean;
-  /**
-   * The subscribers' jobs so far that must be inserted before these submissions, because they have the same ordered key.
-   * Call the result just before the insert, because an earlier call may write them until then.
-   */
-  jobsBefore(submissions: readonly Submission[], tables: Tables): () => BufferedJob[];
-}
-
-export interface BufferedJob {
-  readonly submission: Submission;
-  /** Where it was inserted ahead of the commit. After a rollback there, it is inserted again. */
-  writtenIn?: TransactionRecord;
 }
