@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { failedReplayToken } from '../../src/adapter/sql/inbox-content.ts';
+import { letterTokens } from '../../src/adapter/sql/inbox-content.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
 import { Log } from '../executor/support/log.ts';
 import { useJobs, type TestJobs } from '../support/builders.ts';
@@ -137,7 +137,7 @@ forEachDriver(driver => {
   describe('the progress of replays', () => {
     test('counts those that are queued, running, waiting for a retry and have failed again', async () => {
       await add(...letters('m', 6, index => ({ stored: index === 0 ? 'stored' : 'queued' })));
-      await execute(`update durable_inbox_content set token = ? where message_id = 'm-0'`, [failedReplayToken]);
+      await execute(`update durable_inbox_content set token = ? where message_id = 'm-0'`, [letterTokens.failedAgain]);
       await start('m-1', 'running');
       await start('m-2', 'retrying');
       const { out } = await operator.types('messages');
