@@ -18,3 +18,6 @@ export function storedOptionsOf({ queue, priority, maxAttempts, onInterrupt }: S
  * it. Shared by ESM and CommonJS.
  */
 export const holdsByDefault = Symbol.for('mikro-orm-jobs.definition.holdsByDefault');
+
+/** Marks a workflow that omits `onInterrupt`, and so hasn't declared its `job.once()` callbacks safe to repeat. */
+export const requeuesByDefault = Symbol.for('mikro-orm-jobs.definition.requeuesByDefault');

@@ -12,7 +12,7 @@ import { returnedText, storedValue } from '../../core/job/stored-value.ts';
 import type { CompleteEnvironment } from '../../core/contracts/executor-contract.ts';
 import { attemptFields, eventAttempt } from '../../core/events/events.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
-import { nextTurn, retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
+import { retryUntilAborted, sleep } from '../../core/loops/waiting.ts';
 import type { AttemptSteps } from '../steps/attempt-steps.ts';
 import type { OnceCalls, RunningAttempt } from './running-attempt.ts';
 
@@ -44,7 +44,8 @@ export class Once<Em> implements OnceCalls {
   readonly #uncommitted: Array<{ readonly entity: string; readonly isStored: () => boolean }> = [];
   /** The keys whose callback has begun, and whose result isn't stored yet. */
   readonly #unstored = new Set<string>();
-  readonly #waitEnded = new AbortController();
+  /** Aborted when a callback calls a step. */
+  readonly #stepped = new AbortController();
   #failure: Failure | undefined;
 
   constructor(run: RunningAttempt, lazy: LazyEm<Em>, steps: AttemptSteps | null, parts: OnceParts<Em>) {
@@ -56,41 +57,38 @@ export class Once<Em> implements OnceCalls {
 
   /** @throws as a rejection, the errors documented on `RunningJob.once` */
   once<T>(key: string, options: OnceOptions, work: () => Promise<T>): Promise<FromJson<T>> {
-    const result = this.#begin(key, options, work);
+    // As with a step, the code after it must not run in a suspended attempt, which would ignore its error.
+    const isInner = callbackOf.get() === this || this.#steps?.isInStep;
+    const unlessSuspended = () => (!isInner && this.#steps?.isSuspended ? new Promise<never>(() => {}) : undefined);
+    const result = unlessSuspended() ?? this.#begin(key, options, work).finally(unlessSuspended);
     // A handler that doesn't await it must not end the process with an unhandled rejection.
     result.catch(() => {});
 
     return result;
   }
 
-  throwIfFailed(): void {
+  throwUnlessDone(): void {
     if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#running.size > 0) throw this.#fail({ kind: 'threw', error: unawaitedError() });
   }
 
   stepCalled(): void {
-    if (callbackOf.get() === this) this.#waitEnded.abort();
+    if (callbackOf.get() === this) this.#stepped.abort();
   }
 
   async untilIdle(): Promise<void> {
-    if (this.#running.size === 0) return;
-
-    const abortIfIdle = async (): Promise<void> => {
-      await Promise.allSettled(this.#running.values());
-      // Lets each branch of the handler make its next call.
-      await nextTurn();
-      return this.#running.size === 0 ? this.#waitEnded.abort() : abortIfIdle();
-    };
-    void abortIfIdle();
-    await sleep(maxWaitMs, this.#waitEnded.signal);
+    await sleep(maxWaitMs, this.#stepped.signal, wake => void Promise.allSettled(this.#running.values()).then(wake));
   }
 
   outcomeInstead(failure: { readonly error: unknown } | undefined): Failure | undefined {
+    if (failure === undefined && this.#running.size > 0) this.#failure ??= { kind: 'threw', error: unawaitedError() };
+
     const lost = this.#uncommitted.find(({ isStored }) => !isStored());
     return this.#failure ?? (lost && failure && { kind: 'threw', error: mixedError(lost.entity, failure.error) });
   }
 
   outcomeInsteadOfRetry(error: unknown): Failure | undefined {
-    return this.#unstored.size > 0 && this.#run.attempt.onInterrupt === 'hold'
+    return this.#unstored.size > 0 && !this.#stepped.signal.aborted
       ? { kind: 'held', reason: 'handler_error', error: unfinishedError(error) }
       : undefined;
   }
@@ -217,7 +215,7 @@ export class Once<Em> implements OnceCalls {
       this.#check();
       // A handler may still compensate after a cancel. Otherwise an effect begins only if its result can be stored.
       if (!this.#run.wasAborted('cancelled')) {
-        this.throwIfFailed();
+        if (this.#failure !== undefined) throw this.#failure.error;
         if (this.#run.isSignalUsed && this.#run.wasAborted('stopped')) throw this.#run.abort('stopped');
       }
 
@@ -333,10 +331,17 @@ function cutShortError(cause: unknown): PermanentError {
 
 function unfinishedError(cause: unknown): PermanentError {
   return new PermanentError(
-    'The handler threw while a callback of `job.once()` was running, so no result was stored. Check its effect before ' +
+    'The attempt ended while a callback of `job.once()` was running, so no result was stored. Check its effect before ' +
       'you retry the job, which calls it again. Await all such calls, as with `Promise.allSettled()`, or set ' +
-      "`onInterrupt: 'requeue'` if they are safe to repeat.",
+      "`onInterrupt: 'requeue'` in the definition if they are safe to repeat.",
     { cause },
+  );
+}
+
+function unawaitedError(): PermanentError {
+  return new PermanentError(
+    'The handler returned or called `job.transactional()` while a `job.once()` was running, so no result was stored. ' +
+      'Check its effect. Await all such calls, as with `Promise.allSettled()`.',
   );
 }
 

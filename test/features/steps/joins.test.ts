@@ -181,7 +181,17 @@ inMemory(world => {
       return Promise.all([retried, pay('first').then(() => pay('second'))]);
     });
 
-    expect(calls).toEqual(['first 1', 'second 1']);
+    expect(calls).toEqual(['first 1', 'second 2']);
+  });
+
+  test('a workflow is held if a step throws beside a running `job.once()`', async () => {
+    const begun = latch();
+    const state = await saga.run(job => {
+      const charge = job.once('held', { ttl: '1d' }, () => (begun.open(), latch().opened));
+      return Promise.all([charge, job.step('a', () => begun.opened.then(() => fail()))]);
+    });
+
+    expect(state).toBe('interrupted');
   });
 
   test('a suspension does not wait for the `job.once()` whose callback has caused it', async () => {

@@ -48,6 +48,14 @@ forEachStore(world => {
     expect(await run(all, new PermanentError('no'))).toMatchObject({ failureReason: 'permanent_error', charges: 1 });
   });
 
+  test('a handler that returns beside a running callback fails', async () => {
+    expect(await run((charge, mail) => Promise.all([charge, mail]).catch(() => {}))).toMatchObject({
+      state: 'failed',
+      lastError: expect.stringContaining('Await all such calls'),
+      charges: 1,
+    });
+  });
+
   test('a handler that has awaited all its calls is retried', async () => {
     const settled: Join = (charge, mail, finish) => mail.finally(() => (finish(), charge)).then(() => charge);
 
