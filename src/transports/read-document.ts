@@ -43,8 +43,3 @@ export function checkEncoding(body: Uint8Array): void {
     throw new InvalidMessageError('body', rule, { cause });
   }
 }
-
-export function isEncodingError(error: unknown): boolean {
-  const { code } = Object(error instanceof InvalidMessageError && error.cause) as { readonly code?: unknown };
-  return code === 'ERR_ENCODING_INVALID_ENCODED_DATA';
-}

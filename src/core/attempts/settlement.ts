@@ -2,6 +2,7 @@ import { delayInMs, type Duration } from '../basics/duration.ts';
 import { errorText, withCauses } from '../basics/error-text.ts';
 import { InvalidOptionError, isJobsError, type InvalidSubmissionError } from '../basics/errors.ts';
 import {
+  freesKey,
   ResultInvalidError,
   type KeyInProgressError,
   type RetryAfterError,
@@ -215,7 +216,7 @@ function base(
 /** The class of a handler's error, which decides whether and when the job is retried. */
 type ErrorClass =
   | { readonly kind: 'transient' }
-  | { readonly kind: 'permanent' }
+  | { readonly kind: 'permanent'; readonly freesKey?: true }
   | { readonly kind: 'result_invalid' }
   | { readonly kind: 'throttled'; readonly at: Micros; readonly isMinimum?: true }
   | { readonly kind: 'snoozed'; readonly at: Micros };
@@ -248,7 +249,7 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'PERMANENT':
       case 'SAVEPOINT_CONFLICT':
       case 'STEP_FAILED':
-        return { kind: 'permanent' };
+        return { kind: 'permanent', ...(freesKey(error) && { freesKey: true }) };
       case 'STEP':
         return isPermanentStepError(error) ? { kind: 'permanent' } : null;
       case 'INVALID_SUBMISSION':

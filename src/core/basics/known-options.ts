@@ -226,6 +226,7 @@ function adviceForForeign(option: string, known: readonly string[], path: string
     [known.includes('drainTimeout'), ofExecutors],
     [known.includes('clock') && known.includes('trace'), ofInstances],
     [known.includes('cron'), ofSchedules],
+    [known.includes('read'), [['keepDeadLetters', 'Remove it: every consumer stores its dead letters.']]],
     // The calls are `outbox.add()`, `defineMessage()` and a message definition's `create()`.
     [known.includes('sendBefore') || known.includes('subscribers') || known.join() === 'id,scope', ofMessages],
     // pg-boss takes job options in a schedule, and BullMQ's Nest decorator takes worker options.

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Message } from '../../core/messages/message.ts';
 import { readDocument } from '../read-document.ts';
-import type { PartitionedSource, StreamPlace } from '../source.ts';
+import type { StreamPlace } from '../source.ts';
 import { nameOf, type RawRecord } from './client.ts';
 
 /** A record as `read`, `key` and `filter` get it. */
@@ -18,7 +18,7 @@ export interface KafkaRecord {
   readonly headers: Readonly<Record<string, Buffer | undefined>>;
 }
 
-/** What is stored beside the value of an unreadable record. */
+/** What is stored beside the value of a record. */
 interface StoredFields extends Omit<KafkaRecord, 'value'> {
   readonly isTombstone: boolean;
 }
@@ -53,14 +53,13 @@ export function readRecord({ value }: KafkaRecord): Message {
   return readDocument(value?.toString() ?? '');
 }
 
-export const partitionedSource: PartitionedSource<KafkaRecord> = {
-  partitionOf: nameOf,
-  placeOf,
-  fieldsOf: ({ value, ...fields }): StoredFields => ({ ...fields, isTombstone: value === null }),
-  restore(stored, body) {
-    const { isTombstone, headers, ...fields } = stored as StoredFields;
-    const delivery = { ...fields, value: isTombstone ? null : body, headers: headersOf([headers]) };
+export function fieldsOf({ value, ...fields }: KafkaRecord): StoredFields {
+  return { ...fields, isTombstone: value === null };
+}
 
-    return { delivery, ...streamPlaceOf(delivery) };
-  },
-};
+export function restoreRecord(stored: object, body: Buffer): { readonly delivery: KafkaRecord } & StreamPlace {
+  const { isTombstone, headers, ...fields } = stored as StoredFields;
+  const delivery = { ...fields, value: isTombstone ? null : body, headers: headersOf([headers]) };
+
+  return { delivery, ...streamPlaceOf(delivery) };
+}
