@@ -1,7 +1,6 @@
 import { listAdvice } from '../core/input/list-advice.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { Logger } from '../core/basics/logger.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
@@ -11,15 +10,13 @@ import { deadStates, groupsOf, jobsOfGroup, type DeadLetterGroups, type DeadStat
 import {
   bulk,
   bulkActor,
-  hasLimitKey,
   knownBulkOptions,
   purgeFinished,
-  requeueManyWithDescendants,
-  resurrectMany,
-  retryMany,
+  requeueMany,
   type BulkAnswer,
   type BulkOptions,
 } from './jobs/bulk.ts';
+import { FamilyRequeue } from './jobs/family-requeue.ts';
 import type { ChildrenOption } from './jobs/job-control.ts';
 import { checkedFilter, filterFieldsInScope, isListOf, checkUnsetConditions } from './jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from './jobs/job-lists.ts';
@@ -56,8 +53,8 @@ export interface DeadLetterFilter extends ScopedDeadLetterFilter {
  * Permanently failed jobs and, if the filter includes them, interrupted and cancelled ones. This is a view of the jobs,
  * not a separate dead-letter queue.
  *
- * Methods that change jobs select the newest matching ones, until they have changed `limit` of them. Jobs that can't be
- * changed are skipped. With `preview` they only count. The selected jobs of a limit key are requeued oldest first.
+ * Retries select the oldest matching jobs, and `purge` the newest, until they have changed `limit` of them. Jobs that
+ * can't be changed are skipped. With `preview` they only count.
  */
 export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterFilter> {
   /** Lists dead letters in pages, newest first. */
@@ -74,8 +71,8 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
   groups(filter?: Omit<Filter, 'group'> & { readonly newest?: number }): Promise<DeadLetterGroups>;
   /**
    * Requeues dead letters with their remaining attempts; jobs with none left are skipped. With `children`, jobs that
-   * were cancelled because of them are requeued too, and aren't counted. A workflow that has had its `onCancel` job is
-   * skipped.
+   * were cancelled because of them are requeued too, and aren't counted. The older matches of their limit keys go
+   * first, even beyond `limit`. A workflow that has had its `onCancel` job is skipped.
    */
   retry(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
   /** Like `retry`, with a fresh set of attempts. To repair a payload, use `scope(s).resurrect(id, { repaired })`. */
@@ -100,13 +97,28 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
         checkUnsetConditions(logger, `deadLetters.${operation}()`, filter);
       }
       if (filter.group === undefined) {
-        return work(found, { jobs, events, logger, lister: jobs, auditFilter: () => found });
+        return work(found, { jobs, events, lister: jobs, auditFilter: () => found });
       }
 
       const group = jobsOfGroup(filter.group);
       const auditFilter = () => ({ ...found, error: group.pattern() });
-      return work(found, { jobs, events, logger, lister: group.in(jobs), auditFilter });
+      return work(found, { jobs, events, lister: group.in(jobs), auditFilter });
     });
+  };
+
+  // Executors start a requeued job as soon as its batch commits, so the older jobs of its key must be requeued first.
+  const requeue = (operation: 'retry' | 'resurrect', budget: 'rest' | 'fresh'): DeadLetters['retry'] => {
+    return (filter, options) =>
+      on(operation, filter, async (found, { jobs, events, lister, auditFilter }) => {
+        const { children, ...how } = checkKnown(options, knownRequeueOptions);
+        const getActor = bulkActor(jobs, operation, auditFilter, options);
+        const changeableAmong = (page: JobSnapshot[]) => (budget === 'rest' ? page.filter(hasAttemptsLeft) : page);
+        const rules = { isOldestFirst: true, changeableAmong };
+
+        return isWithChildren(children)
+          ? new FamilyRequeue({ jobs, events, lister, budget, getActor }).run(found, how, rules)
+          : bulk(lister, found, how, requeueMany(jobs, events, budget, getActor), rules);
+      });
   };
 
   return Object.freeze({
@@ -127,28 +139,8 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
         return groupsOf(lister, found, checkedInteger('newest', newest, 1, maxNewest));
       });
     },
-    retry: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
-      return on('retry', filter, async (found, { jobs, events, logger, lister, auditFilter }) => {
-        const { children, ...how } = checkKnown(options, knownRequeueOptions);
-        const getActor = bulkActor(jobs, 'retry', auditFilter, options);
-        const { onOvertaken, ...order } = keyOrder(logger, 'deadLetters.retry()', options);
-        const retry = isWithChildren(children)
-          ? requeueManyWithDescendants(jobs, events, 'rest', getActor, onOvertaken)
-          : retryMany(jobs, events, getActor);
-        return bulk(lister, found, how, retry, { ...order, changeableAmong: page => page.filter(hasAttemptsLeft) });
-      });
-    },
-    resurrect: (filter: DeadLetterFilter, options: BulkOptions & ChildrenOption) => {
-      return on('resurrect', filter, async (found, { jobs, events, logger, lister, auditFilter }) => {
-        const { children, ...how } = checkKnown(options, knownRequeueOptions);
-        const getActor = bulkActor(jobs, 'resurrect', auditFilter, options);
-        const { onOvertaken, ...order } = keyOrder(logger, 'deadLetters.resurrect()', options);
-        const resurrect = isWithChildren(children)
-          ? requeueManyWithDescendants(jobs, events, 'fresh', getActor, onOvertaken)
-          : resurrectMany(jobs, events, getActor);
-        return bulk(lister, found, how, resurrect, order);
-      });
-    },
+    retry: requeue('retry', 'rest'),
+    resurrect: requeue('resurrect', 'fresh'),
     purge: (filter: DeadLetterFilter, options: BulkOptions) => {
       return on('purge', filter, (found, stores) => {
         return purgeFinished(stores, found, options, done => ({ event: 'dead_letters_purged', ...done }));
@@ -158,7 +150,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
 }
 
 /** What each method of `DeadLetters` needs to read, change and audit the jobs that its filter selects. */
-interface CallContext extends Pick<ControlStores, 'jobs' | 'events' | 'logger'> {
+interface CallContext extends Pick<ControlStores, 'jobs' | 'events'> {
   /** The store's list and search queries. If the filter has a `group`, they return only the jobs of that group. */
   readonly lister: JobLister;
   /** Returns the filter to record in the audit trail, once `lister` has found a job. */
@@ -169,32 +161,6 @@ const mutatingCalls: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', '
 const defaultNewest = 1000;
 const maxNewest = 10_000;
 const knownRequeueOptions = [...knownBulkOptions, 'children'] as const;
-
-/**
- * Executors start a requeued job as soon as its batch commits, so the older jobs of its key must be requeued first.
- * With `children` that applies to every job, because its descendants may have keys.
- */
-function keyOrder(logger: Logger, operation: string, { children }: ChildrenOption) {
-  let hasWarned = false;
-  const warn = (message: string) => {
-    if (!hasWarned) logger.warn({ event: 'retry_may_reorder', operation }, `${operation} ${message}`);
-    hasWarned = true;
-  };
-
-  return {
-    needsOrder: (job: JobSnapshot) => children === true || hasLimitKey(job),
-    onKeysLeft: () =>
-      warn(
-        'selected the newest jobs up to its `limit`, and left out older jobs with a limit key. If the keys are ' +
-          "ordered, their jobs can run out of order. Use `limit: 'all'`, or the command line without --limit.",
-      ),
-    onOvertaken: () =>
-      warn(
-        'requeued children with their parent, before other jobs of their limit key. If the key is ordered, its jobs ' +
-          'can run out of order. Pause the queue during such a retry.',
-      ),
-  };
-}
 
 function hasAttemptsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {
   return attemptCount < attemptLimit;

@@ -37,7 +37,7 @@ import {
 import { wantsPayload, type GetOptions } from './jobs/job-lists.ts';
 import { timelineOf, type TimelineEntry } from './timeline.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
-import { PermanentError } from '../core/basics/handler-errors.ts';
+import { permanentRefusal } from '../core/basics/handler-errors.ts';
 import { hasUndefined, type KeylessEntity } from '../core/job/missing-id.ts';
 
 /** Reads the steps of single jobs, and sends them signals. */
@@ -269,7 +269,7 @@ function refuseMissingId(id: string, name: string, keyless: KeylessEntity | unde
 
 /** Fails a job that sends the signal at once, because a retry would repeat its outside calls. */
 function permanent(error: Error): Error {
-  return Object.assign(error, { cause: new PermanentError('A retry would send the same signal.') });
+  return Object.assign(error, { cause: permanentRefusal('A retry would send the same signal.') });
 }
 
 function tooManySignals(key: JobKey, { name }: Signal): InvalidOptionError {

@@ -85,6 +85,12 @@ export async function planForList(context: Context, name: BulkName, until: Date)
     isLiteral,
     isSelection: true,
   });
+  if (name === 'bulk-retry' && next !== null && jobs.some(({ limitKey }) => limitKey !== undefined)) {
+    throw new BadRequestError(
+      'A search this large is retried newest first, which would reorder jobs with limit keys. Narrow it, retry an error group, or use `resurrect --text` on the command line.',
+    );
+  }
+
   return differsFromFilter || next === null
     ? { ...planForSelection(context, name, until, jobs.map(encodeJobKey)), list, next }
     : wholeList;

@@ -112,6 +112,8 @@ export class IdleRun {
     const state = answer.answer === 'settled' ? answer.state : null;
     if (state === 'succeeded' || state === 'failed') {
       this.#counts[state]++;
+    } else if (state === 'interrupted' && settlement.outcome === 'failed') {
+      this.#counts.failed++;
     } else if (state === 'queued' && settlement.outcome === 'rescheduled') {
       this.#counts.rescheduled++;
     }

@@ -19,6 +19,7 @@ export const attributes = {
   failedJobId: 'messaging.mikro_orm_jobs.failed_job_id',
   outcome: 'messaging.mikro_orm_jobs.outcome',
   state: 'messaging.mikro_orm_jobs.state',
+  key: 'messaging.mikro_orm_jobs.key',
   problem: 'messaging.mikro_orm_jobs.problem',
 } as const;
 
@@ -38,6 +39,8 @@ export const metricNames = {
   running: 'mikro_orm_jobs.executor.running',
   limit: 'mikro_orm_jobs.executor.limit',
   relayLag: 'mikro_orm_jobs.relay.lag',
+  heldWaiting: 'mikro_orm_jobs.held_key.waiting',
+  heldSince: 'mikro_orm_jobs.held_key.since',
   problems: 'mikro_orm_jobs.problems',
 } as const;
 

@@ -1,5 +1,5 @@
 import { context, type Meter } from '@opentelemetry/api';
-import type { Backlog, MeasuredJobs } from '../index.ts';
+import type { Backlog, HeldKey, MeasuredJobs } from '../index.ts';
 import { attributes, metricNames } from './conventions.ts';
 import { untraced } from './propagation.ts';
 
@@ -7,6 +7,8 @@ import { untraced } from './propagation.ts';
 export interface Load {
   readonly backlog: ReadonlyMap<string, { readonly due: number; readonly lagS: number }>;
   readonly messageLagS: number;
+  /** Includes keys that have been freed, with zeros. */
+  readonly heldKeys: readonly HeldKey[];
 }
 
 /** A source of gauge values: a `Jobs` that has executors (workers), message consumers or an outbox relay. */
@@ -40,6 +42,8 @@ export function observeGauges(meter: Meter): void {
   const backlog = gauge(metricNames.backlog, '{job}', 'Number of due jobs. Every process reports the same value.');
   const lag = gauge(metricNames.lag, 's', 'Wait time of the oldest due job. Every process reports the same value.');
   const relayLag = gauge(metricNames.relayLag, 's', 'Wait time of the oldest due outbox message.');
+  const heldWaiting = gauge(metricNames.heldWaiting, '{job}', 'Number of jobs that wait behind a held key.');
+  const heldSince = gauge(metricNames.heldSince, 's', 'Unix time since which a key is held, then 0.');
   const problems = gauge(metricNames.problems, '{problem}', '1 while the health check reports this problem, then 0.');
 
   meter.addBatchObservableCallback(
@@ -72,11 +76,16 @@ export function observeGauges(meter: Meter): void {
         result.observe(backlog, sumOf(found.map(({ due }) => due)), { [attributes.queue]: queue });
         result.observe(lag, Math.max(...found.map(({ lagS }) => lagS)), { [attributes.queue]: queue });
       }
+      for (const { key, scope, id, waiting, since } of loads.flatMap(load => load.heldKeys)) {
+        const holder = { [attributes.key]: key, [attributes.scope]: scope, [attributes.messageId]: id };
+        result.observe(heldWaiting, waiting.count, holder);
+        result.observe(heldSince, since.getTime() / 1000, holder);
+      }
       if (loads.length > 0) {
         result.observe(relayLag, Math.max(...loads.map(({ messageLagS }) => messageLagS)));
       }
     },
-    [running, limit, backlog, lag, relayLag, problems],
+    [running, limit, backlog, lag, relayLag, heldWaiting, heldSince, problems],
   );
 }
 
@@ -88,12 +97,13 @@ function sumOf(numbers: readonly number[]): number {
 const minReadIntervalMs = 30_000;
 /** The maximum time that a collection waits for a busy database. */
 const timeoutMs = 5000;
-/** Bounds the memory for empty queues, because an application may generate queue names. */
+/** Bounds the memory for empty queues and freed keys, because an application may generate queue names. */
 const maxEmptyQueues = 1000;
 
 interface Measurement {
   readonly queues: readonly Backlog[];
   readonly messageLagMs: number;
+  readonly heldKeys: readonly HeldKey[];
 }
 
 /** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
@@ -104,6 +114,7 @@ export class LoadReader {
   #previous: Promise<Measurement | null> = Promise.resolve(null);
   /** The queues that have been reported. The one that has been empty for the longest time comes first. */
   #knownQueues: readonly string[] = [];
+  #knownKeys: readonly HeldKey[] = [];
 
   constructor(jobs: MeasuredJobs) {
     this.#jobs = jobs;
@@ -138,18 +149,22 @@ export class LoadReader {
     this.#readAt = -Infinity;
     this.#latest = Promise.resolve(null);
 
-    return this.#loadOf({ queues: [], messageLagMs: 0 });
+    return this.#loadOf({ queues: [], messageLagMs: 0, heldKeys: [] });
   }
 
   async #query(): Promise<Measurement> {
-    return { queues: await this.#jobs.backlog(), messageLagMs: await this.#jobs.messageLagMs() };
+    return {
+      queues: await this.#jobs.backlog(),
+      messageLagMs: await this.#jobs.messageLagMs(),
+      heldKeys: await this.#jobs.heldKeys(),
+    };
   }
 
   /**
    * Adds zeros for the known queues that are empty, because the SDK repeats a series' last value. One zero isn't
    * enough: the SDK discards a collection that exceeds its own timeout.
    */
-  #loadOf({ queues, messageLagMs }: Measurement): Load {
+  #loadOf({ queues, messageLagMs, heldKeys }: Measurement): Load {
     const waiting = new Set(queues.map(({ queue }) => queue));
     const empty = this.#knownQueues.filter(queue => !waiting.has(queue));
     this.#knownQueues = [...empty.slice(-maxEmptyQueues), ...waiting];
@@ -157,7 +172,14 @@ export class LoadReader {
     const backlog = new Map(empty.map(queue => [queue, { due: 0, lagS: 0 }]));
     queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));
 
-    return { backlog, messageLagS: messageLagMs / 1000 };
+    const freed = this.#knownKeys
+      .filter(
+        known => !heldKeys.some(({ key, scope, id }) => key === known.key && scope === known.scope && id === known.id),
+      )
+      .map(known => ({ ...known, waiting: { count: 0, isMore: false }, since: new Date(0) }));
+    this.#knownKeys = [...freed.slice(-maxEmptyQueues), ...heldKeys];
+
+    return { backlog, messageLagS: messageLagMs / 1000, heldKeys: this.#knownKeys };
   }
 }
 

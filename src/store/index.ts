@@ -60,7 +60,11 @@ export type { DueKey, LaneName, PrunesLimitKeys } from '../core/contracts/limits
 export type {
   BulkChanges,
   Conditional,
+  Deferral,
+  DeferredJob,
+  Descendants,
   FamilyAnswer,
+  StoreCancelAnswer,
   FamilyReturn,
   PruneAnswer,
   PrunePolicy,

@@ -16,6 +16,10 @@ let state: { queues: string[]; queryMs: number; isRunning: boolean };
 const measured: MeasuredJobs = {
   isRelaying: () => state.isRunning,
   messageLagMs: async () => state.queues.length * 600_000,
+  heldKeys: async () =>
+    state.queues
+      .slice(0, 1)
+      .map(key => ({ key, scope: '', id: 'a1', waiting: { count: 7, isMore: false }, since: new Date(5000) })),
   problems: async () => [],
   onMessaging() {},
   async backlog() {
@@ -24,8 +28,8 @@ const measured: MeasuredJobs = {
     return backlog;
   },
 };
-const waiting = { backlog: 1, lag: 600, 'relay.lag': 600 };
-const empty = { backlog: 0, lag: 0, 'relay.lag': 0 };
+const waiting = { backlog: 1, lag: 600, 'relay.lag': 600, 'held_key.waiting': 7, 'held_key.since': 5 };
+const empty = { backlog: 0, lag: 0, 'relay.lag': 0, 'held_key.waiting': 0, 'held_key.since': 0 };
 
 beforeEach(() => {
   jest.useFakeTimers();

@@ -1,11 +1,11 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { permanentRefusal, type PermanentError } from '../../core/basics/handler-errors.ts';
 import { takeOverRemovals } from '../handlers/inherited-removals.ts';
 import { persistedDetached } from '../steps/hidden-changes.ts';
 import { isNew } from '../transactions/state/entity-graph.ts';
 
 export function openTransactionRefusal(): PermanentError {
-  return new PermanentError(
+  return permanentRefusal(
     'The handler returned with an open transaction, which was rolled back. Call `await em.commit()`, or use ' +
       '`job.transactional()` instead of `em.begin()`.',
   );

@@ -6,7 +6,7 @@ import {
   type EventSubscriber,
   type TransactionEventArgs,
 } from '@mikro-orm/core';
-import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { permanentRefusal, type PermanentError } from '../../core/basics/handler-errors.ts';
 import { changedIn, isChanged, PendingChanges } from './pending-changes.ts';
 import { isLeftToOuter } from './shared-changes.ts';
 import { observeTransactions } from '../patches/intercept-orm.ts';
@@ -41,7 +41,7 @@ export function unflushedRefusal(
     const { writing } = watch!;
     if (writing !== undefined) return writing.then(() => unflushedRefusal(ems));
 
-    return new PermanentError(
+    return permanentRefusal(
       `The handler returned with an unflushed change to an entity ${helper(entity).__meta.className}, which was not ` +
         'written. Call `await em.flush()`, or make the change in `job.transactional()`. To discard a change that ' +
         'only serves a calculation, call `em.clear()` before returning.',

@@ -142,14 +142,15 @@ function dueKeys(t: Tables, lanes: readonly LaneKey[], now: Micros, limit: numbe
 
 /** The keys of the most recently interrupted jobs with these names. Uses `durable_job_finished`. */
 export function interruptedKeys(t: Tables, names: readonly string[], limit: number) {
-  return sql<{ limit_key: string }>`
-    select distinct limit_key from (
-      select j.name, j.limit_key from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
+  return sql<{ limit_key: string; since: Numeric }>`
+    select limit_key, min(finished_at) as since from (
+      select j.name, j.limit_key, j.finished_at from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
       where j.state = 'interrupted' and j.finished_at is not null
       order by j.finished_at desc limit ${t.syntax.limit(examined)}
     ) as interrupted
     where name in (${list(names)}) and limit_key <> ''
-    order by limit_key
+    group by limit_key
+    order by since, limit_key
     limit ${limit}
   `;
 }
@@ -336,12 +337,17 @@ export function suspendedHolders(t: Tables, keys: readonly string[], startedAt =
 }
 
 /**
- * Counts the queued and awaiting jobs among the first `limit` unfinished ones of a key, and how many it has read. Without
+ * Counts the queued and awaiting jobs among the first `limit` unfinished ones of each key, and how many it has read. Without
  * the order, PostgreSQL scans the table for a frequent key.
  */
-export function keyBacklog(t: Tables, key: string, limit: number) {
-  return sql<{ examined: Numeric; waiting: Numeric }>`
-    select count(*) as examined, count(case when state in ('queued', 'awaiting') then 1 end) as waiting
+export function keyBacklogs(t: Tables, keys: readonly string[], limit: number) {
+  return unionOf(keys.map((key, index) => keyBacklog(t, key, index, limit)));
+}
+
+function keyBacklog(t: Tables, key: string, index: number, limit: number) {
+  return sql<{ asked: Numeric; examined: Numeric; waiting: Numeric }>`
+    select ${new Raw(String(index))} as asked, count(*) as examined,
+      count(case when state in ('queued', 'awaiting') then 1 end) as waiting
     from (
       select j.state from ${t.job} j ${t.syntax.useIndex('durable_job_key_order')}
       where ${t.syntax.seek('j.limit_key', sql`${key}`)} and (j.finished_at is null or j.state = 'interrupted')

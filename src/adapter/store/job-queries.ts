@@ -112,9 +112,9 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return this.#session.read(readExecutorNames(this.#session.tables, ids));
   }
 
-  async list(filter: JobFilter, { after, limit, hasTimeout = true }: ListRequest): Promise<ListedJob[]> {
+  async list(filter: JobFilter, { hasTimeout = true, ...page }: ListRequest): Promise<ListedJob[]> {
     const session = hasTimeout ? this.#searching : this.#bulkSearching;
-    return readTogether(session, within => new JobSearch(within, this.#statements).list(filter, after, limit));
+    return readTogether(session, within => new JobSearch(within, this.#statements).list(filter, page));
   }
 
   async search(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer> {

@@ -20,7 +20,7 @@ import { definedLimits } from '../../core/rules/executor-metadata.ts';
 import { defaultKeySettings, maxSkewMs, noteOfKeyChange } from '../../core/rules/limit-keys.ts';
 import type { KeyStatements, KeyStateRow } from '../sql/claims/key-statements.ts';
 import { hashedKey } from '../sql/job-row.ts';
-import { changeKey, findKeys, interruptedKeys, keyBacklog, limitMetadata } from '../sql/limit-keys.ts';
+import { changeKey, findKeys, interruptedKeys, keyBacklogs, limitMetadata } from '../sql/limit-keys.ts';
 import type { Session } from '../sql/session.ts';
 import { AuditTrail } from './audit-trail.ts';
 import { runIfStepsReadable } from './batches.ts';
@@ -30,6 +30,7 @@ import type { StoreDeps } from './store-deps.ts';
 /** The jobs and keys that `dueKeys` samples: in all lanes together, and at least in each. */
 const sample = { total: 500, perLane: 5 };
 const lanesPerStatement = 20;
+const backlogsPerStatement = 20;
 
 /** Stores the settings of limit keys, and reads their load. */
 export class MikroOrmLimitKeyStore implements LimitKeyStore {
@@ -90,11 +91,20 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     return keys.map(key => byKey.get(key)!);
   }
 
-  async backlog(key: string, limit: number): Promise<KeyBacklog> {
+  async backlogs(keys: readonly string[], limit: number): Promise<KeyBacklog[]> {
     const { read, tables } = this.#reads;
-    const [row] = await read(keyBacklog(tables, key, limit + 1));
+    const backlogs: KeyBacklog[] = [];
+    for (const some of slicesOf(keys, backlogsPerStatement)) {
+      const offset = backlogs.length;
+      for (const { asked, waiting, examined } of await read(keyBacklogs(tables, some, limit + 1))) {
+        backlogs[offset + Number(asked)] = {
+          count: Math.min(Number(waiting), limit),
+          isMore: Number(examined) > limit,
+        };
+      }
+    }
 
-    return { count: Math.min(Number(row!.waiting), limit), isMore: Number(row!.examined) > limit };
+    return backlogs;
   }
 
   async nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>> {
@@ -134,9 +144,11 @@ export class MikroOrmLimitKeyStore implements LimitKeyStore {
     return Number(row?.count ?? 0);
   }
 
-  async interruptedKeys(names: readonly string[], limit: number): Promise<string[]> {
+  async interruptedKeys(names: readonly string[], limit: number) {
     const { read, tables } = this.#reads;
-    return (await read(interruptedKeys(tables, names, limit))).map(row => row.limit_key);
+    const rows = await read(interruptedKeys(tables, names, limit));
+
+    return rows.map(row => ({ key: row.limit_key, since: Number(row.since) }));
   }
 }
 

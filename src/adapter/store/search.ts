@@ -3,11 +3,11 @@ import type {
   JobFilter,
   JobOrder,
   ListedJob,
-  ListPosition,
   SearchAnswer,
   SearchPosition,
   SearchRequest,
 } from '../../core/contracts/job-queries.ts';
+import type { ListRequest } from '../../core/contracts/store.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import { finishedStates, isFinished, type FinishedState } from '../../core/job/states.ts';
 import { storedMetadataOf } from '../../core/job/stored-fields.ts';
@@ -29,6 +29,7 @@ import {
   createdAtBound,
   finishedAtBound,
   type BoundRow,
+  type CreationOrder,
   type DueTimesPart,
   type DueTimesRow,
   type InstantRange,
@@ -82,13 +83,12 @@ export class JobSearch<R extends BriefRow> {
     return set === null ? this.#inOrder(order, filter, request) : this.#inSet(set, matches, filter, request);
   }
 
-  /** Lists matching jobs, newest first. */
   async list(
     this: JobSearch<FoundJobRow>,
     filter: JobFilter,
-    after: ListPosition | null,
-    limit: number,
+    { after, limit, isOldestFirst }: ListRequest,
   ): Promise<ListedJob[]> {
+    const order = isOldestFirst ? 'oldest' : 'created';
     let place: SearchPosition | null = after && {
       at: after.createdAt,
       createdAt: after.createdAt,
@@ -98,7 +98,7 @@ export class JobSearch<R extends BriefRow> {
     let found: Found<FoundJobRow>;
     // Keep searching past empty pages, because an empty result means the end of the list.
     do {
-      found = await this.find(filter, { order: 'created', after: place, limit, examine: Infinity });
+      found = await this.find(filter, { order, after: place, limit, examine: Infinity });
       place = found.next;
     } while (found.rows.length === 0 && place !== null);
 
@@ -204,7 +204,7 @@ function pageOf<R extends BriefRow>(rows: readonly R[], filter: JobFilter, { ord
 }
 
 function positionOf(row: BriefRow, order: JobOrder): SearchPosition {
-  const at = { created: row.created_at, ended: row.finished_at, due: row.next_run_at }[order];
+  const at = { created: row.created_at, oldest: row.created_at, ended: row.finished_at, due: row.next_run_at }[order];
   const key = { scopeHash: row.scope_hash, id: row.id };
 
   return { at: Number(at), createdAt: Number(row.created_at), ...key };
@@ -221,6 +221,8 @@ function hasLabels(row: BriefRow, labels: Readonly<Record<string, string>>): boo
 
 /** The cursor after all jobs with these timestamps and before the next timestamp. */
 function behind({ at, createdAt }: SearchTimes, order: JobOrder): SearchPosition {
+  if (order === 'oldest') return { at: at + 1, createdAt: 0, scopeHash: '', id: '' };
+
   return order === 'due'
     ? { at, createdAt: createdAt + 1, scopeHash: '', id: '' }
     : { at: at - 1, createdAt: 0, scopeHash: afterAllHashes, id: '' };
@@ -318,20 +320,23 @@ interface OrderParts<R> {
 }
 
 function searchOrderFor<R>(order: JobOrder, parts: OrderParts<R>): SearchOrder<R> {
-  return { created: byCreation, ended: byEnd, due: byDueTime }[order](parts);
+  return order === 'ended' ? byEnd(parts) : order === 'due' ? byDueTime(parts) : byCreation(parts, order);
 }
 
-function byCreation<R>({ session: { read, tables }, statements, filter, matching }: OrderParts<R>): SearchOrder<R> {
-  const rangeOf = rangesWithin(filter.createdFrom, filter.createdBefore);
+function byCreation<R>(
+  { session: { read, tables }, statements, filter, matching }: OrderParts<R>,
+  order: CreationOrder,
+): SearchOrder<R> {
+  const rangeOf = rangesWithin(filter.createdFrom, filter.createdBefore, order === 'oldest');
   const isExact = hasOnly(filter, ['createdFrom', 'createdBefore']);
   const conditions = isExact ? nothingElse : matching;
 
   return {
     isExact,
     read: (after, to, limit) => {
-      return read(statements.created(tables, { range: rangeOf(after, to), after, matching: conditions, limit }));
+      return read(statements.created(tables, { range: rangeOf(after, to), after, matching: conditions, limit }, order));
     },
-    endOf: async (after, count) => endIn(await read(createdAtBound(tables, rangeOf(after, null), count))),
+    endOf: async (after, count) => endIn(await read(createdAtBound(tables, rangeOf(after, null), count, order))),
   };
 }
 
@@ -362,13 +367,14 @@ function byEnd<R>({ session: { read, tables }, statements, filter, matching }: O
  */
 const nothingElse = sql``;
 
-/** Builds the time ranges of a descending scan, clamped to the filter's bounds. */
-function rangesWithin(from: Date | undefined, before: Date | undefined) {
+/** Builds the time ranges of a scan, clamped to the filter's bounds. */
+function rangesWithin(from: Date | undefined, before: Date | undefined, isAscending = false) {
   const earliest = from === undefined ? 0 : microsOf(from);
   const latest = before === undefined ? Number.MAX_SAFE_INTEGER : microsOf(before) - 1;
 
   return (after: SearchPosition | null, to: SearchTimes | null): InstantRange => {
-    return { first: Math.max(earliest, to?.at ?? 0), last: Math.min(latest, after?.at ?? latest) };
+    const [first, last] = isAscending ? [after, to] : [to, after];
+    return { first: Math.max(earliest, first?.at ?? 0), last: Math.min(latest, last?.at ?? latest) };
   };
 }
 

@@ -8,7 +8,7 @@ import {
   type TransactionOptions,
   type UnitOfWork,
 } from '@mikro-orm/core';
-import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { permanentRefusal } from '../../core/basics/handler-errors.ts';
 import { hasOwnChanges } from '../handlers/pending-changes.ts';
 import { refuseFlushOf } from '../handlers/rolled-back-changes.ts';
 import { SharedChanges } from '../handlers/shared-changes.ts';
@@ -52,7 +52,7 @@ export async function runIndependently(
 function writeOnlyOwn(fork: EntityManager, changes: SharedChanges, boundary: Boundary | undefined): void {
   const { own, foreign } = changes;
   const refuse = (problem: string, advice: string): never => {
-    const error = new PermanentError(
+    const error = permanentRefusal(
       `A callback with \`REQUIRES_NEW\` or \`NOT_SUPPORTED\` ${problem}, which must not commit with it. ${advice}.`,
     );
     boundary?.refuse(error);

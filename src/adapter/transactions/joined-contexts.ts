@@ -11,7 +11,7 @@ import {
   type UnitOfWork,
 } from '@mikro-orm/core';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
-import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { permanentRefusal } from '../../core/basics/handler-errors.ts';
 import { AsyncVariable } from '../../core/loops/async-context.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { ormConnectionOf } from '../drivers/mikro-orm.ts';
@@ -114,7 +114,7 @@ class Members implements JoinedContexts {
     if (lost === undefined) return;
 
     throw this.boundary.refuse(
-      new PermanentError(
+      permanentRefusal(
         `A flush would overwrite \`${lost.property}\` of an entity ${helper(lost.entity).__meta.className}, which another ` +
           'instance of its row has changed. A method with `@CreateRequestContext()` loads its own instances, so flush ' +
           'before you call it and refresh afterwards, or use `@EnsureRequestContext()`.',
@@ -196,7 +196,7 @@ class Member implements JoinedContext {
     const entity = forgottenChange(this.#em);
     if (entity !== undefined && !this.#isRolledBack) {
       boundary.refuse(
-        new PermanentError(
+        permanentRefusal(
           `A method with \`@CreateRequestContext()\` returned with unflushed changes to ${helper(entity).__meta.className}, ` +
             'which nothing would write. End it with `em.flush()`, or with `em.clear()` to drop them, or use `@EnsureRequestContext()`.',
         ),
@@ -260,7 +260,7 @@ class Member implements JoinedContext {
   }
 
   #refuse(what: string, advice: string): never {
-    const error = new PermanentError(
+    const error = permanentRefusal(
       `${what} in a method with \`@CreateRequestContext()\`, which shares the transaction of the job, step or unit of ` +
         `work that called it. ${advice}.`,
     );

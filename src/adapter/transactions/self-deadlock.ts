@@ -1,4 +1,4 @@
-import { PermanentError } from '../../core/basics/handler-errors.ts';
+import { permanentRefusal } from '../../core/basics/handler-errors.ts';
 import { setNodeTimer } from '../../core/loops/waiting.ts';
 import type { OrmConnection } from '../drivers/mikro-orm.ts';
 import type { Boundary } from './state/transaction-record.ts';
@@ -15,7 +15,7 @@ export function rollBackIfStuck<T>(connection: OrmConnection, boundary: Boundary
     if (boundary.isCommitting || !boundary.record.isOpen) return;
 
     boundary.refuse(
-      new PermanentError(
+      permanentRefusal(
         'A write or lock through a fork or `REQUIRES_NEW` has taken 30 s, so the transaction was rolled back, and that ' +
           'write may still commit. It probably waits for a row that a method with `@CreateRequestContext()` has locked in ' +
           'the transaction. Make it before or after the transaction.',

@@ -1,8 +1,9 @@
+import type { Micros } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { keyText, type JobKey } from '../../core/basics/job-key.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { AuditAction, DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { JobFilter } from '../../core/contracts/job-queries.ts';
+import type { JobFilter, ListPosition } from '../../core/contracts/job-queries.ts';
 import type { Conditional } from '../../core/contracts/operator-actions.ts';
 import type { JobLister, Store } from '../../core/contracts/store.ts';
 import {
@@ -14,14 +15,13 @@ import {
   type EventEmitter,
 } from '../../core/events/event-stream.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
-import { timeLimited, uncappedLimit } from '../../core/internal-api/keys.ts';
+import { timeLimited } from '../../core/internal-api/keys.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { activeStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
+import { activeStates, finishedStates, holdingStates, type FinishedState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
-import { OvertakenJobs, requeueWithDescendants } from './requeue.ts';
 
 const maxBulk = 1000;
 /** Small, because SQLite is synchronous: writing a batch blocks the event loop. */
@@ -29,7 +29,7 @@ export const bulkBatch = 250;
 export const knownBulkOptions: ReadonlyArray<keyof BulkOptions> = ['limit', 'preview', 'actor', 'onProgress'];
 
 /**
- * Changes the newest matching jobs in batches, until `limit` are changed or none is left. Each write checks the filter
+ * Changes the matching jobs in batches, until `limit` are changed or none is left. Each write checks the filter
  * again, so a job that stopped matching after its page was read stays unchanged.
  */
 export async function bulk(
@@ -37,18 +37,22 @@ export async function bulk(
   filter: JobFilter,
   options: BulkOptions,
   change: ChangeMany,
-  { changeableAmong = jobs => jobs, needsOrder, onKeysLeft }: BulkRules = {},
+  { changeableAmong = jobs => jobs, isOldestFirst = false, until }: BulkRules = {},
 ): Promise<BulkAnswer> {
-  const { preview, onProgress, ...checked } = checkedBulk(options);
-  const limit = uncappedLimitOf(options) ?? checked.limit;
+  const { limit, preview, onProgress } = checkedBulk(options);
   const hasTimeout = timeLimited in options;
   const totals = { matched: 0, affected: 0 };
-  const left: Array<readonly JobKey[]> = [];
-  /** The batches that wait for older jobs, newest first. */
-  let held = { batches: [] as JobKey[][], count: 0, hasKeys: false };
-  const room = () => limit - totals.affected - held.count;
+  const left: Array<readonly ListPosition[]> = [];
+  // Without this bound, an ascending list wouldn't end while new jobs keep failing.
+  until ??= isOldestFirst
+    ? ((await store.list(filter, { after: null, limit: 1, hasTimeout }))[0]?.position.createdAt ?? -1)
+    : Infinity;
+  const list = async (after: ListPosition | null, limit: number) => {
+    const listed = until < 0 ? [] : await store.list(filter, { after, limit, hasTimeout, isOldestFirst });
+    return listed.filter(({ position }) => position.createdAt <= until);
+  };
 
-  const changeBatch = async (keys: readonly JobKey[]) => {
+  const changeBatch = async (keys: readonly ListPosition[]) => {
     const { affected, unchanged } =
       preview || keys.length === 0 ? { affected: keys.length, unchanged: [] } : await change(keys, filter);
     totals.affected += affected;
@@ -59,35 +63,18 @@ export async function bulk(
     return unchanged;
   };
 
-  let page = await store.list(filter, { after: null, limit: Math.min(limit, bulkBatch), hasTimeout });
-  while (page.length > 0 && room() > 0) {
-    const next = page.slice(0, room());
-    const changeable = await changeableAmong(next.map(({ job }) => job));
+  let page = await list(null, Math.min(limit, bulkBatch));
+  while (page.length > 0 && totals.affected < limit) {
+    const next = page.splice(0, limit - totals.affected);
+    const changeable = new Set(await changeableAmong(next.map(({ job }) => job)));
     totals.matched += next.length;
-    // Oldest first within a batch, so that a parent is requeued before its children.
-    const keys = changeable.map(({ scope, id }) => ({ scope, id })).reverse();
-    if (!preview && changeable.some(job => held.count > 0 || needsOrder?.(job))) {
-      held.batches.push(keys);
-      held.count += keys.length;
-      held.hasKeys ||= changeable.some(hasLimitKey);
-      // A long read reports progress too, so that the caller can interrupt it.
-      await (held.count > maxBulk ? changeBatch([]) : nextTurn());
-    } else {
-      left.unshift(await changeBatch(keys));
-    }
+    const keys = next.filter(({ job }) => changeable.has(job)).map(({ position }) => position);
+    left.push(await changeBatch(isOldestFirst ? keys : keys.reverse()));
 
-    page = page.slice(next.length);
-    if (page.length === 0 && totals.affected < limit) {
-      page = await store.list(filter, { after: next.at(-1)!.position, limit: bulkBatch, hasTimeout });
-    }
-    if (page.length === 0 || room() === 0) {
-      if (held.hasKeys && (await changeableAmong(page.map(({ job }) => job))).some(hasLimitKey)) onKeysLeft?.();
-      for (const [index, batch] of held.batches.reverse().entries()) left.splice(index, 0, await changeBatch(batch));
-      held = { batches: [], count: 0, hasKeys: false };
-    }
+    if (page.length === 0 && totals.affected < limit) page = await list(next.at(-1)!.position, bulkBatch);
   }
 
-  // Try the unchanged jobs again: a later batch, of older jobs, may have requeued their parents.
+  // Try the unchanged jobs again: a later batch may have requeued their parents.
   const again = left.length > 1 && totals.affected > 0 ? left.flat() : [];
   while (again.length > 0 && totals.affected < limit) {
     await changeBatch(again.splice(0, Math.min(bulkBatch, limit - totals.affected)));
@@ -96,25 +83,13 @@ export async function bulk(
   return totals;
 }
 
-interface BulkRules {
+export interface BulkRules {
   /** Returns those of the jobs that, as they were read, can be changed; the others are skipped. */
   readonly changeableAmong?: (jobs: JobSnapshot[]) => JobSnapshot[] | Promise<JobSnapshot[]>;
-  /**
-   * Whether a job must not be changed before older ones. From the first page with such a job, the rest of the selection
-   * is read first, and then changed oldest first.
-   */
-  readonly needsOrder?: (job: JobSnapshot) => boolean;
-  /** Called if such a selection has jobs with a limit key, and `limit` leaves out older ones on the next page. */
-  readonly onKeysLeft?: () => void;
-}
-
-/** Whether a key is ordered isn't stored, so any job with a key may be. */
-export function hasLimitKey({ limitKey }: JobSnapshot): boolean {
-  return limitKey !== undefined;
-}
-
-function uncappedLimitOf(options: BulkOptions & { readonly [uncappedLimit]?: number }): number | undefined {
-  return options[uncappedLimit];
+  /** @default false: the newest jobs are selected */
+  readonly isOldestFirst?: boolean;
+  /** With `isOldestFirst`, the creation time at which to stop. @default that of the newest match */
+  readonly until?: Micros;
 }
 
 /** @throws InvalidOptionError naming the option */
@@ -136,9 +111,9 @@ export interface BulkOptions extends ActorOption {
   /** Who performs the action; stored with the jobs as `changedBy`. Up to 255 characters. */
   readonly actor?: string;
   /**
-   * The maximum number of jobs to change, 1 to 1,000; the newest are selected. Jobs that can't be changed are skipped
-   * and don't count. `'all'` continues until nothing is left, in batches of a few hundred jobs that are committed
-   * separately.
+   * The maximum number of jobs to change, 1 to 1,000; the newest are selected, but the oldest by a retry. Jobs that
+   * can't be changed are skipped and don't count. `'all'` continues until nothing is left, in batches of a few hundred
+   * jobs that are committed separately.
    */
   readonly limit: number | 'all';
   /** A dry run: counts without changing anything. @default false */
@@ -158,7 +133,7 @@ export interface BulkAnswer {
  * Returns who makes a bulk call (`actor`) and the id of the call's audit entry. It is called before each batch, and
  * writes that entry the first time.
  */
-type BulkActor = () => Promise<DoneBy>;
+export type BulkActor = () => Promise<DoneBy>;
 
 /**
  * Creates the `BulkActor` of one bulk call, such as `cancelAll()`.
@@ -180,21 +155,20 @@ export function bulkActor(
       return {};
     }
     const { scope = null, ...filter } = auditFilter() as { readonly scope?: string };
-    const limit = uncappedLimitOf(options) ?? options.limit;
-    noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others, limit } });
+    noted ??= store.noteCall({ actor, action, scope, details: { filter, ...others } });
 
     return { actor, callId: (await noted) ?? undefined };
   };
 }
 
 /** Applies a bulk action to one batch: changes the jobs in `keys` that allow it and still match `onlyIf`. */
-type ChangeMany = (
-  keys: readonly JobKey[],
+export type ChangeMany = (
+  keys: readonly ListPosition[],
   onlyIf: JobFilter,
 ) => Promise<{
   readonly affected: number;
   /** The unchanged jobs that a change to other jobs, such as their parents, may still unblock. */
-  readonly unchanged: readonly JobKey[];
+  readonly unchanged: readonly ListPosition[];
 }>;
 
 function cancelMany(
@@ -218,73 +192,18 @@ function purgeMany(store: Store, states: readonly FinishedState[], getActor: Bul
   });
 }
 
-export function retryMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
-  return changeMany(getActor, {
-    apply: (keys, by) => store.retryAll(keys, by),
-    isChanged: isRequeued,
-    emit: (key, answer, by) => emitRetried(events, key, answer, by),
-  });
-}
-
-export function resurrectMany(store: Store, events: EventEmitter, getActor: BulkActor): ChangeMany {
-  return changeMany(getActor, {
-    apply: (keys, by) => store.resurrectAll(keys, by),
-    isChanged: isRequeued,
-    emit: (key, answer, by) => emitResurrected(events, key, answer, by),
-  });
-}
-
-/**
- * Requeues jobs with the descendants that were cancelled because of them, one job at a time and in the given order.
- * Consecutive jobs without such children are requeued in one batch.
- *
- * @param budget `rest`: with their remaining attempts, as `retry()` does. `fresh`: with new ones, as `resurrect()` does
- * @param onOvertaken called if a job is requeued after a descendant that has its limit key and may be newer
- */
-export function requeueManyWithDescendants(
+/** @param budget `rest`: with their remaining attempts, as `retry()` does. `fresh`: with new ones, as `resurrect()` does */
+export function requeueMany(
   store: Store,
   events: EventEmitter,
   budget: 'rest' | 'fresh',
   getActor: BulkActor,
-  onOvertaken: () => void,
 ): ChangeMany {
-  const overtaken = new OvertakenJobs(store, onOvertaken);
-  const requeueBatch = (budget === 'rest' ? retryMany : resurrectMany)(store, events, getActor);
-  const requeued = new Set<string>();
-  const nameOf = ({ scope, id }: JobKey) => JSON.stringify([scope, id]);
-  const isRemaining = (key: JobKey) => !requeued.has(nameOf(key));
-
-  return async (keys, onlyIf) => {
-    const how = { budget, ...(await getActor()), onlyIf };
-    const childless: JobKey[] = [];
-    const requeueChildless = async () => {
-      // A job may have been requeued with its parent.
-      const batch = childless.splice(0).filter(isRemaining);
-      if (batch.length > 0) {
-        await overtaken.check(batch);
-        const unchanged = new Set((await requeueBatch(batch, onlyIf)).unchanged);
-        batch.filter(key => !unchanged.has(key)).forEach(key => requeued.add(nameOf(key)));
-      }
-    };
-
-    const remaining = keys.filter(isRemaining);
-    const areParents = await store.areParents(remaining);
-    for (const [index, key] of remaining.entries()) {
-      if (!areParents[index] || (await store.cancelledChildren(key)) === 0) {
-        childless.push(key);
-      } else {
-        await requeueChildless();
-        const { answer, children } = await requeueWithDescendants(store, events, key, how);
-        await overtaken.check([key], children);
-        [...(isRequeued(answer) ? [key] : []), ...children].forEach(each => requeued.add(nameOf(each)));
-      }
-    }
-
-    await requeueChildless();
-    const unchanged = keys.filter(isRemaining);
-
-    return { affected: keys.length - unchanged.length, unchanged };
-  };
+  return changeMany(getActor, {
+    apply: (keys, by) => (budget === 'rest' ? store.retryAll(keys, by) : store.resurrectAll(keys, by)),
+    isChanged: isRequeued,
+    emit: (key, answer, by) => (budget === 'rest' ? emitRetried : emitResurrected)(events, key, answer, by),
+  });
 }
 
 interface Change<Answer> {
@@ -296,12 +215,13 @@ interface Change<Answer> {
 function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Change<Answer>): ChangeMany {
   return async (keys, onlyIf) => {
     const by = { ...(await getActor()), onlyIf };
-    const answers = await apply(keys, by);
-    const unchanged: JobKey[] = [];
+    const jobKeys = keys.map(({ scope, id }) => ({ scope, id }));
+    const answers = await apply(jobKeys, by);
+    const unchanged: ListPosition[] = [];
 
     for (const [index, key] of keys.entries()) {
       const answer = answers[index]!;
-      emit(key, answer, by);
+      emit(jobKeys[index]!, answer, by);
       if (!isChanged(answer)) {
         unchanged.push(key);
       }
@@ -323,7 +243,7 @@ export async function cancelAll(
   const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
   const getActor = bulkActor(jobs, 'cancel', () => filter, options);
   const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
-  const active = { ...filter, states: activeStates.filter(state => filter.states?.includes(state) ?? true) };
+  const active = { ...filter, states: filter.states?.filter(state => holdingStates.includes(state)) ?? activeStates };
   const isNamed = filter.names !== undefined || filter.ids !== undefined;
 
   return bulk(jobs, active, bulkOptions, cancel, {

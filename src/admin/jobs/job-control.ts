@@ -69,7 +69,8 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Cancels the job. `cancelled`: it won't start. `requested`: it is running; its signal is aborted, and the job ends
-   * as cancelled whatever the handler does. `finished`: it had already finished. The call is idempotent.
+   * as cancelled whatever the handler does. `finished`: its work may have been done. An interrupted job is cancelled
+   * all the same, which frees its ordered key. The call is idempotent.
    *
    * @param options.reason free text, up to 1 KiB as UTF-8
    */

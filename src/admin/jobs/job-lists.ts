@@ -22,8 +22,8 @@ export interface PageOptions {
   /** The page size, 1 to 200. @default 50 */
   readonly limit?: number;
   /**
-   * `created`: newest first. `ended`: finished jobs, most recently finished first. `due`: queued jobs, earliest due
-   * time first.
+   * `created`: newest first. `oldest`: the reverse. `ended`: finished jobs, most recently finished first. `due`: queued
+   * jobs, earliest due time first.
    *
    * @default 'created'
    */
@@ -105,7 +105,12 @@ async function searchPage(
 
 /** Restricts the filter to the states for which the order is defined. Asking for another state is an error. */
 function inOrder(filter: JobFilter, order: JobOrder): JobFilter {
-  const states: readonly JobState[] | null = { created: null, ended: finishedStates, due: ['queued'] as const }[order];
+  const states: readonly JobState[] | null = {
+    created: null,
+    oldest: null,
+    ended: finishedStates,
+    due: ['queued'] as const,
+  }[order];
   if (states === null) {
     return filter;
   }

@@ -45,16 +45,13 @@ export async function readKeyFacts(
   const paused = notable.filter(key => key.settings.isPaused).length;
   const isMore = notable.length === maxListed;
   const due = await readDueKeys(reader, lanes, overdue);
-  const blockers = [
-    ...(await reader.blocked(maxCounted)).map(({ key, first }) => ({ key, scope: first!.scope, id: first!.id })),
-    ...(await interruptedParents(jobs, due, late)),
-  ];
+  const held = await reader.held(maxCounted, await interruptedParents(jobs, due, late));
 
   return {
     ...((full + paused > 0 || isMore) && { counts: { full, paused, isMore } }),
     lagging: lanesSince(due, clock.now()),
     startable: lanesSince({ ...due, keys: due.keys.filter(({ reading }) => !reading?.full) }, clock.now()),
-    problems: blockers.slice(0, maxCounted).map(each => ({ code: 'key_blocked', ...each, affectsHealth: true })),
+    problems: held.map(each => ({ code: 'key_blocked', ...each, affectsHealth: true })),
   };
 }
 
@@ -72,7 +69,8 @@ async function interruptedParents(jobs: ControlStores['jobs'], { keys }: DueLane
   for (const [key, { scope, id }] of [...awaiting].slice(0, maxAwaitingKeys)) {
     late?.throwIfAborted();
     const parent = (await jobs.awaitedParents({ scope, id })).find(({ state }) => state === 'interrupted');
-    if (parent !== undefined) found.push({ key, scope, id: parent.id });
+    const since = parent && (await jobs.get({ scope, id: parent.id }))?.finishedAt;
+    if (since) found.push({ key, scope, id: parent.id, since });
   }
   return found;
 }

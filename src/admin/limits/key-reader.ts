@@ -4,6 +4,7 @@ import { slicesOf } from '../../core/basics/slices.ts';
 import type {
   DefinedLimit,
   DueKey,
+  HeldKey,
   KeyState,
   LimitKeyStatus,
   LimitKeyStore,
@@ -20,6 +21,7 @@ import {
 } from '../../core/rules/limit-keys.ts';
 
 export const maxListed = 1000;
+export const maxBacklog = 1000;
 /** Keys per statement. On SQLite a statement blocks the event loop. */
 const batchSize = 200;
 const noLimit: Limit = Object.freeze({ concurrency: null, rate: null, ordered: false });
@@ -110,12 +112,24 @@ export class KeyReader {
     return found.slice(0, limit);
   }
 
-  /** The ordered keys that an interrupted job holds. */
-  async blocked(limit: number): Promise<KeyReading[]> {
+  /** The ordered keys that an interrupted job holds, longest first. @param others further ones, if there is room */
+  async held(limit: number, others: ReadonlyArray<Omit<HeldKey, 'waiting'>> = []): Promise<HeldKey[]> {
     const names = this.definitions.filter(definition => definition.limit.ordered).map(({ name }) => name);
     const keys = names.length === 0 ? [] : await this.#inTime().interruptedKeys(names, limit);
+    const held = (await this.read(keys))
+      .flatMap(({ key, first }, index) =>
+        first?.state === 'interrupted'
+          ? { key, scope: first.scope, id: first.id, since: dateOf(keys[index]!.since) }
+          : [],
+      )
+      .concat(others)
+      .slice(0, limit);
+    const backlogs = await this.#inTime().backlogs(
+      held.map(({ key }) => key),
+      maxBacklog,
+    );
 
-    return (await this.read(keys.map(key => ({ key })))).filter(({ first }) => first?.state === 'interrupted');
+    return held.map((each, index) => ({ ...each, waiting: backlogs[index]! }));
   }
 
   /** The keys with due jobs of definitions with a `limit`. */

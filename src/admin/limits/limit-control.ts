@@ -6,7 +6,7 @@ import { checkedConcurrency, checkedLimitKey, checkedRate, type LimitOptions } f
 import { checkedInteger } from '../../core/job/option-checks.ts';
 import { doneBy, type ActorOption } from '../actor.ts';
 import type { WithStores } from '../with-stores.ts';
-import { KeyReader, maxListed, statusOf } from './key-reader.ts';
+import { KeyReader, maxBacklog, maxListed, statusOf } from './key-reader.ts';
 
 /**
  * Pauses limit keys and overrides their limits, across all executors and scopes. A change applies to claims that begin
@@ -47,8 +47,6 @@ export interface LimitControl {
   }): Promise<LimitKeyStatus[]>;
 }
 
-const maxBacklog = 1000;
-
 export function limitControlOf(withStores: WithStores, clock: Clock): LimitControl {
   const change = (operation: string, key: string, changeOf: () => KeyChange, options?: ActorOption) => {
     return withStores(`limits.${operation}()`, async ({ limits }) => {
@@ -82,11 +80,13 @@ export function limitControlOf(withStores: WithStores, clock: Clock): LimitContr
         const reader = await KeyReader.open(limits, clock);
 
         const statuses = (await (asked === undefined ? reader.notable(page) : reader.given(asked, page))).map(statusOf);
-        for (const [index, status] of backlog ? statuses.entries() : []) {
-          statuses[index] = Object.freeze({ ...status, backlog: await limits.backlog(status.key, maxBacklog) });
-        }
+        if (!backlog) return statuses;
 
-        return statuses;
+        const backlogs = await limits.backlogs(
+          statuses.map(({ key }) => key),
+          maxBacklog,
+        );
+        return statuses.map((status, index) => Object.freeze({ ...status, backlog: backlogs[index]! }));
       });
     },
   });

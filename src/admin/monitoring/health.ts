@@ -4,6 +4,7 @@ import { errorText, withCauses } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
+import type { HeldKey } from '../../core/contracts/limits.ts';
 import { MessagingProblems } from '../../core/events/problems.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
 import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
@@ -40,9 +41,14 @@ export interface Health {
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
     /**
      * `degraded` for due jobs that no executor handles, a late or stalled queue, and an ordered key that an interrupted
-     * job holds. `limitKeys` is absent while no key is full or paused.
+     * job holds. `limitKeys` is absent while no key is full or paused, and `heldKeys` while none is held. It has no
+     * names, because health endpoints are public: see `admin.overview()`.
      */
-    readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[]; readonly limitKeys?: LimitKeyCounts };
+    readonly queues: HealthCheck & {
+      readonly behind: readonly QueueHealth[];
+      readonly limitKeys?: LimitKeyCounts;
+      readonly heldKeys?: ReadonlyArray<Pick<HeldKey, 'waiting' | 'since'>>;
+    };
     /**
      * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a message consumer or
      * outbox relay reports. `lagMs` is how long the first due outgoing message has waited, even if a message with the
@@ -114,6 +120,9 @@ function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
 
   const affecting = problems.filter(({ affectsHealth }) => affectsHealth);
   const behind = lag.map(queue => ({ ...queue, maxLagMs: limits.maxLagMsOf(queue.queue) }));
+  const heldKeys = problems.flatMap(each =>
+    each.code === 'key_blocked' ? { waiting: each.waiting, since: each.since } : [],
+  );
 
   return {
     status: affecting.length > 0 ? 'degraded' : 'ok',
@@ -121,7 +130,12 @@ function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
       storage: checkOf('storage', affecting),
       schema: healthy,
       executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
-      queues: { ...checkOf('queues', affecting), behind, ...(limitKeys && { limitKeys }) },
+      queues: {
+        ...checkOf('queues', affecting),
+        behind,
+        ...(limitKeys && { limitKeys }),
+        ...(heldKeys.length > 0 && { heldKeys }),
+      },
       messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
     },
     ...codes,

@@ -5,6 +5,8 @@ import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
 import { healthOf } from './health.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 import { backlogBeyondKeys } from '../limits/key-facts.ts';
+import { KeyReader } from '../limits/key-reader.ts';
+import { maxCounted } from './problems.ts';
 
 export function measuredJobsOf(
   withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries }>,
@@ -16,6 +18,8 @@ export function measuredJobsOf(
     isRelaying,
     backlog: () => withStores('telemetry', stores => backlogBeyondKeys(stores, clock)),
     messageLagMs: () => withStores('telemetry', ({ outbox }) => outbox.lagMs()),
+    heldKeys: () =>
+      withStores('telemetry', async ({ limits }) => (await KeyReader.open(limits, clock)).held(maxCounted)),
     problems: async () => {
       const { checks, problems = [] } = await withStores('telemetry', stores => healthOf(stores, clock));
       return checks.storage.status === 'down' ? ['storage_down'] : problems;

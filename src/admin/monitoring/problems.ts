@@ -1,4 +1,5 @@
 import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
+import type { HeldKey } from '../../core/contracts/limits.ts';
 import type { DeadLetterGroup } from '../dead-letter-groups.ts';
 
 /** Something that needs an operator's attention. Later versions may add codes. */
@@ -29,7 +30,7 @@ type ProblemDetails =
    * The interrupted job `id` holds an `ordered` key, or is a parent of its first job. No later job of the key starts until
    * an operator resolves it.
    */
-  | { readonly code: 'key_blocked'; readonly key: string; readonly scope: string; readonly id: string }
+  | ({ readonly code: 'key_blocked' } & HeldKey)
   /** The first due job has waited for longer than `maxLag`. */
   | { readonly code: 'queue_late'; readonly queue: string; readonly lagMs: number }
   /**

@@ -233,7 +233,7 @@ function keyText(found: KeyReason, job: JobSnapshot): string {
       const holder = `"${id}" (${state})${scope === job.scope ? '' : ` of the scope "${scope}"`}`;
       const advice =
         state === 'interrupted'
-          ? "Resolve that job with `resurrect()`, `markSucceeded()` or `purge()`; it can't be cancelled."
+          ? 'Retry that job with `resurrect()`, or skip it with `cancel()`.'
           : 'This one starts when all earlier jobs of the key have finished.';
       return `${key} is ordered, and the earlier job ${holder} holds it. ${advice}`;
     }

@@ -1,4 +1,3 @@
-import { uncappedLimit } from '../../core/internal-api/keys.ts';
 import {
   activeStates,
   type BulkAnswer,
@@ -202,13 +201,16 @@ async function changeMatching(
     `: ${subject}${describeFilter(typed, values.text('group'), now)}${preview === 0 && !hasSkipped ? '' : ` ${change.previewText}`}.`,
   );
   if (hasSkipped) {
-    const among = examined === null ? '' : ` of the newest ${formatNumber(examined)}`;
+    const among = examined === null ? '' : ` of the ${change.requeues ? 'oldest' : 'newest'} ${formatNumber(examined)}`;
     previewOutput.line(
       `${formatCount(skipped, preview === 0 || examined !== null ? 'job' : 'other job')}${among} ${change.skippedText}.`,
     );
   }
   if (preview > 0) {
-    const { jobs } = await listSelected(invocation.jobs, filter, { limit: Math.min(sampleSize, preview) });
+    const { jobs } = await listSelected(invocation.jobs, filter, {
+      limit: Math.min(sampleSize, preview),
+      ...(change.requeues && { order: 'oldest' }),
+    });
     previewOutput.table(
       jobColumns,
       jobs.map(job => jobRow(job, now)),
@@ -284,8 +286,7 @@ async function changeUpTo(
     const { result, isStopped } = await runUntilStopped<BulkAnswer>(
       onProgress => {
         const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
-        const inOneCall = change.requeues && left !== Infinity && { [uncappedLimit]: left };
-        return change.changeMany(jobs, filter, { ...options, ...inOneCall, onProgress }, values);
+        return change.changeMany(jobs, filter, { ...options, onProgress }, values);
       },
       progress => {
         printProgress(terminal, total.affected + progress.affected);
@@ -336,7 +337,7 @@ interface Preview {
   readonly isMore: boolean;
   /** How many matching jobs would be skipped. */
   readonly skipped: number;
-  /** How many of the newest jobs were examined to count `skipped`; null if all were. */
+  /** How many jobs were examined to count `skipped`; null if all were. */
   readonly examined: number | null;
 }
 

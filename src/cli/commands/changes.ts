@@ -1,5 +1,6 @@
+import { holdingStates } from '../../core/job/states.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
-import { pendingMembers, stepsOf } from '../../admin/operator/queries/job.ts';
+import { cancelOrWithdraw, pendingMembers, stepsOf } from '../../admin/operator/queries/job.ts';
 import {
   activeStates,
   finishedStates,
@@ -88,16 +89,18 @@ const resurrect: Change = {
 
 const cancel: Change = {
   name: 'cancel',
-  summary: 'Cancels unfinished jobs.',
+  summary: 'Cancels unfinished or interrupted jobs.',
   options: { because: { value: 'TEXT', summary: 'The reason, which is stored with the job.' } },
   examples: ["cancel order-77:charge --because 'wrong month'", 'cancel --name report.build --state queued'],
-  states: activeStates,
+  states: holdingStates,
+  defaultStates: activeStates,
   previewText: 'would be cancelled',
-  changeOne: (jobs, id, { actor, values }) => jobs.cancel(id, { actor, ...cancelReasonOf(values) }),
+  changeOne: (jobs, id, { actor, values }) => cancelOrWithdraw(jobs, id, { actor, ...cancelReasonOf(values) }),
   resultTexts: {
     cancelled: '✓ is cancelled',
     requested: '✓ is running: cancellation requested',
-    finished: 'has already finished. If it was interrupted, use `resurrect`, `mark-succeeded` or `purge`',
+    withdrawn: '✓ is cancelled, but its work may have been done',
+    finished: 'has already finished',
     ...notFound,
   },
   adviceFor: offerToCancelMembers,

@@ -116,9 +116,14 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       return [[`Queue ${queue} is ${formatDuration(lagMs)} behind`, detail, `→ list --queue ${shellQuote(queue)}`]];
     }
     case 'key_blocked': {
-      const { key, scope, id } = problem;
-      const show = `→ show ${shellQuote(id)}${scope === '' ? '' : ` --scope ${shellQuote(scope)}`}`;
-      return [['An interrupted job blocks an ordered key', shellQuote(key), show]];
+      const { key, scope, id, waiting, since } = problem;
+      const job = `${shellQuote(id)}${scope === '' ? '' : ` --scope ${shellQuote(scope)}`}`;
+      const detail = `since ${formatTime(since, now)}, ${formatCount(waiting.count, 'job', waiting.isMore)} waiting`;
+      return [
+        [`An interrupted job blocks the ordered key ${shellQuote(key)}`, detail, `→ show ${job}`],
+        ['', 'to retry it', `→ resurrect ${job}`],
+        ['', 'to skip it', `→ cancel ${job}`],
+      ];
     }
     case 'jobs_failed':
       return failedFindings(problem.groups, problem.isMore, now);
@@ -206,7 +211,7 @@ function printStatus(
   );
   stdout.table(
     [{ title: '' }, { title: '' }, { title: '' }, { title: '' }],
-    findings.map(finding => [styled('red', '!'), ...finding]),
+    findings.map(finding => [finding[0] === '' ? '' : styled('red', '!'), ...finding]),
   );
   if (queues.length > 0) {
     stdout.table(

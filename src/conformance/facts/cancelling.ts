@@ -79,7 +79,7 @@ export const cancelling = group('Cancelling', [
   ),
 
   finishedStates
-    .filter(state => state !== 'cancelled')
+    .filter(state => state !== 'cancelled' && state !== 'interrupted')
     .map(state =>
       fact(`a job that is ${state} is not cancelled`, async on => {
         const key = await aJobIn(on, state);
@@ -87,6 +87,15 @@ export const cancelling = group('Cancelling', [
         assert.equal(await assertUnchanged(on, key, () => on.store.cancel(key, { actor: 'ann' })), 'finished');
       }),
     ),
+
+  fact('an interrupted job is withdrawn, and keeps its reason', async on => {
+    const key = await aJobIn(on, 'interrupted');
+
+    assert.equal(await on.store.cancel(key, {}), 'withdrawn');
+
+    assertHas(await jobOf(on, key), { state: 'cancelled', failureReason: 'shutdown' });
+    assert.equal(await assertUnchanged(on, key, () => on.store.cancel(key, {})), 'finished');
+  }),
 
   fact('an unknown job is not found by a cancel', async ({ store }) => {
     assert.equal(await store.cancel({ scope: '', id: 'nobody' }, {}), 'not_found');

@@ -92,6 +92,17 @@ export const settling = group('Settling', [
     assertHas(await attemptOf(on, attempt), { state: 'interrupted', failureReason: 'shutdown', error: null });
   }),
 
+  fact('a failure that holds its key leaves the job interrupted, and can be repeated', async on => {
+    const attempt = await started(on);
+    const held = { ...failed(attempt), holdsKey: true };
+
+    assert.deepEqual(await settled(on, held), { answer: 'settled', state: 'interrupted' });
+    assert.deepEqual(await settled(on, held), { answer: 'settled', state: 'interrupted' });
+
+    assertHas(await jobOf(on, attempt), { state: 'interrupted', failureCount: 1 });
+    assertHas(await attemptOf(on, attempt), { state: 'failed' });
+  }),
+
   fact('a reschedule queues the job for its time, and counts a failure', async on => {
     const attempt = await started(on);
     on.clock.advance(3000);

@@ -1,4 +1,4 @@
-import { PermanentError } from '../basics/handler-errors.ts';
+import { permanentRefusal } from '../basics/handler-errors.ts';
 
 /** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
 export interface Abortable {
@@ -22,7 +22,7 @@ export function awaitWork<T>(returned: T | PromiseLike<T>, owner: Abortable | un
     if (isObservable(value)) return awaitWork(lastValueOf(value, owner) as Promise<T>, owner);
 
     const refusal = Array.isArray(value) ? refusalOfList(value) : refusalOf(value);
-    if (refusal !== undefined) throw new PermanentError(`A handler or callback returned ${refusal}`);
+    if (refusal !== undefined) throw permanentRefusal(`A handler or callback returned ${refusal}`);
 
     return value;
   });

@@ -2,6 +2,7 @@ import { delayInMs, type Duration } from '../basics/duration.ts';
 import { errorText, withCauses } from '../basics/error-text.ts';
 import { InvalidOptionError, isJobsError, type InvalidSubmissionError } from '../basics/errors.ts';
 import {
+  freesKey,
   ResultInvalidError,
   type KeyInProgressError,
   type RetryAfterError,
@@ -39,6 +40,8 @@ export interface SettlementContext {
   readonly policy: ResolvedRetryPolicy | false;
   /** The `result` option of the job's definition. */
   readonly result?: ResultOption | undefined;
+  /** Whether the job has an ordered key. */
+  readonly isOrdered?: boolean;
   readonly progress: Progress | null;
   readonly now: Micros;
   /** A random number for the retry jitter, from 0 (inclusive) to 1. */
@@ -79,14 +82,16 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
 }
 
 /** The settlement that replaces a success whose result the store has refused for good; null for any other error. */
-export function failureForRefusedResult(settlement: Settlement, error: unknown): Settlement | null {
+export function failureForRefusedResult(
+  settlement: Settlement,
+  error: unknown,
+  isOrdered?: boolean,
+): Settlement | null {
   if (settlement.outcome !== 'succeeded' || !(error instanceof ResultInvalidError)) {
     return null;
   }
 
-  const { scope, id, attempt, token, progress } = settlement;
-  const failureReason = 'result_invalid';
-  return { scope, id, attempt, token, progress, outcome: 'failed', failureReason, error: errorText(error) };
+  return failed(settlement, 'result_invalid', error, { progress: settlement.progress, isOrdered });
 }
 
 function returned(attempt: Attempt, value: unknown, context: SettlementContext): Settlement {
@@ -132,7 +137,7 @@ function threw(attempt: Attempt, error: unknown, context: SettlementContext): Se
 
   switch (asked.kind) {
     case 'permanent':
-      return failed(attempt, 'permanent_error', error, context);
+      return failed(attempt, 'permanent_error', error, asked.freesKey ? { progress: context.progress } : context);
     case 'result_invalid':
       return failed(attempt, 'result_invalid', error, context);
     case 'snoozed':
@@ -197,17 +202,18 @@ function rescheduled(
 }
 
 function failed(
-  attempt: Attempt,
+  attempt: AttemptRef,
   failureReason: FailureReason,
   error: unknown,
-  context: SettlementContext,
+  context: Pick<SettlementContext, 'progress' | 'isOrdered'>,
 ): Settlement {
-  return { ...base(attempt, context), outcome: 'failed', failureReason, error: errorText(error) };
+  const held = context.isOrdered && { holdsKey: true };
+  return { ...base(attempt, context), outcome: 'failed', failureReason, error: errorText(error), ...held };
 }
 
 function base(
-  { scope, id, attempt, token }: Attempt,
-  { progress }: SettlementContext,
+  { scope, id, attempt, token }: AttemptRef,
+  { progress }: Pick<SettlementContext, 'progress'>,
 ): AttemptRef & { progress: Progress | null } {
   return { scope, id, attempt, token, progress };
 }
@@ -215,7 +221,7 @@ function base(
 /** The class of a handler's error, which decides whether and when the job is retried. */
 type ErrorClass =
   | { readonly kind: 'transient' }
-  | { readonly kind: 'permanent' }
+  | { readonly kind: 'permanent'; readonly freesKey?: true }
   | { readonly kind: 'result_invalid' }
   | { readonly kind: 'throttled'; readonly at: Micros; readonly isMinimum?: true }
   | { readonly kind: 'snoozed'; readonly at: Micros };
@@ -248,7 +254,7 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'PERMANENT':
       case 'SAVEPOINT_CONFLICT':
       case 'STEP_FAILED':
-        return { kind: 'permanent' };
+        return { kind: 'permanent', ...(freesKey(error) && { freesKey: true }) };
       case 'STEP':
         return isPermanentStepError(error) ? { kind: 'permanent' } : null;
       case 'INVALID_SUBMISSION':

@@ -3,10 +3,28 @@ import { describeKey, InvalidOptionError, JobsError } from './errors.ts';
 import type { JobKey } from './job-key.ts';
 
 /**
- * Throw this from a handler when a retry wouldn't help. The job fails permanently with the reason `permanent_error`.
+ * Throw this from a handler when a retry wouldn't help. The job fails permanently with the reason `permanent_error`,
+ * and frees its ordered key.
  */
 export class PermanentError extends JobsError {
   readonly code = 'PERMANENT';
+}
+
+/** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
+const freesKeyField = Symbol.for('mikro-orm-jobs.error.freesKey');
+
+/** The library's own `PermanentError`. The program hasn't decided to give up, so it frees no ordered key. */
+export function permanentRefusal(message: string, options?: ErrorOptions): PermanentError {
+  return withFreesKey(new PermanentError(message, options), false);
+}
+
+export function withFreesKey<E extends JobsError>(error: E, value: boolean): E {
+  return Object.defineProperty(error, freesKeyField, { value });
+}
+
+/** Whether the error is the program's own `PermanentError`, or the stored failure of a step that threw one. */
+export function freesKey(error: JobsError & { readonly [freesKeyField]?: boolean }): boolean {
+  return error[freesKeyField] ?? error.code === 'PERMANENT';
 }
 
 /**

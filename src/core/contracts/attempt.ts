@@ -1,5 +1,5 @@
 import type { JobFailure } from '../job/failure-job.ts';
-import type { FailureReason, OnInterrupt } from '../job/states.ts';
+import type { FailureReason, JobState, OnInterrupt } from '../job/states.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import type { ResolvedRetryPolicy } from '../job/retry-policy.ts';
 import type { Micros } from '../basics/clock.ts';
@@ -84,6 +84,8 @@ export type Settlement = AttemptRef & { readonly progress: Progress | null } & (
         readonly outcome: 'failed' | 'interrupted';
         readonly failureReason: FailureReason;
         readonly error: string | null;
+        /** The attempt is `failed`, but the job becomes `interrupted`, and so keeps its ordered key. */
+        readonly holdsKey?: boolean;
       }
     | {
         readonly outcome: 'rescheduled';
@@ -95,3 +97,11 @@ export type Settlement = AttemptRef & { readonly progress: Progress | null } & (
   );
 /** How a `Settlement` ends its attempt. */
 export type SettlementOutcome = Settlement['outcome'];
+
+/** The state in which a settlement leaves a job that has no cancel request. */
+export function stateAfter(settlement: Settlement): JobState {
+  const { outcome } = settlement;
+  if (outcome === 'rescheduled' || outcome === 'snoozed') return 'queued';
+
+  return outcome === 'failed' && settlement.holdsKey ? 'interrupted' : outcome;
+}

@@ -187,10 +187,10 @@ export interface OperatorQueries {
 }
 
 /**
- * The orders of a job list. `created`: newest first. `ended`: finished jobs, most recently finished first. `due`:
- * queued jobs, earliest due time first.
+ * The orders of a job list. `created`: newest first. `oldest`: the reverse. `ended`: finished jobs, most recently
+ * finished first. `due`: queued jobs, earliest due time first.
  */
-export const jobOrders = ['created', 'ended', 'due'] as const;
+export const jobOrders = ['created', 'oldest', 'ended', 'due'] as const;
 /** The sort order of a job list. */
 export type JobOrder = (typeof jobOrders)[number];
 

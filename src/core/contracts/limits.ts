@@ -44,6 +44,16 @@ export interface LimitKeyStatus {
   readonly updatedAt: Date | null;
 }
 
+/** An ordered key whose jobs wait for an operator. `scope` and `id` name the interrupted job to resurrect or cancel. */
+export interface HeldKey {
+  readonly key: string;
+  readonly scope: string;
+  readonly id: string;
+  /** The key's waiting jobs, counted up to 1,000. */
+  readonly waiting: { readonly count: number; readonly isMore: boolean };
+  readonly since: Date;
+}
+
 /** What the admin API reads and changes of limit keys. No method reads more rows with more keys or waiting jobs. */
 export interface LimitKeyStore {
   /** Changes a key's settings, writes the audit entry in the same transaction, and notifies executors. */
@@ -55,16 +65,16 @@ export interface LimitKeyStore {
   /** Returns one state for each key, in the same order. */
   states(keys: readonly string[]): Promise<KeyState[]>;
 
-  /** Counts the key's queued and awaiting jobs, and reads at most about `limit` jobs. */
-  backlog(key: string, limit: number): Promise<KeyBacklog>;
+  /** Counts each key's queued and awaiting jobs, and reads at most about `limit` jobs of each. */
+  backlogs(keys: readonly string[], limit: number): Promise<KeyBacklog[]>;
   /** For each question, by key: the time of the `n`-th newest start in the range, if there is one. */
   nthNewestStarts(questions: readonly StartQuestion[]): Promise<Array<Map<string, Micros>>>;
   /** The keys with due jobs in the lanes of these definitions. A sample if there are hundreds, oldest jobs first. */
   dueKeys(isAsked: (lane: LaneName) => boolean): Promise<DueKey[]>;
   /** Counts the due jobs that are claimed before a queued job and have its key, lane and priority. */
   countBeforeInKey(job: JobKey, upTo: number): Promise<number>;
-  /** The keys of recently interrupted jobs of these definitions. */
-  interruptedKeys(names: readonly string[], limit: number): Promise<string[]>;
+  /** The keys of recently interrupted jobs of these definitions, with the time of the first, earliest first. */
+  interruptedKeys(names: readonly string[], limit: number): Promise<Array<{ key: string; since: Micros }>>;
 }
 
 /** A store whose executors create a row for each key that they meet. */

@@ -8,9 +8,12 @@ import type { JobFilter } from './job-queries.ts';
 
 /**
  * The result of `cancel()`. `cancelled`: the job won't start, or was already cancelled. `requested`: it is running, and
- * its handler is asked to stop. `finished`: too late to cancel.
+ * its handler is asked to stop. `finished`: its work may have been done. An interrupted job is cancelled all the same.
  */
 export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
+
+/** `withdrawn`: this call has cancelled an interrupted job. */
+export type StoreCancelAnswer = CancelAnswer | 'withdrawn';
 
 /**
  * The result of `retry()`.
@@ -84,7 +87,10 @@ export interface Conditional {
  */
 export interface BulkChanges {
   /** Like `JobStore.cancel`, for each job. */
-  cancelAll(keys: readonly JobKey[], how: { readonly reason?: string } & DoneBy & Conditional): Promise<CancelAnswer[]>;
+  cancelAll(
+    keys: readonly JobKey[],
+    how: { readonly reason?: string } & DoneBy & Conditional,
+  ): Promise<StoreCancelAnswer[]>;
 
   /**
    * Like `JobStore.retry`, due now. A job whose parent is requeued by the same call can be requeued too, whatever the
@@ -103,7 +109,10 @@ export interface BulkChanges {
    * descendant without attempts left stays as it is. One whose `nextRunAt` has passed is due now, and its `retryUntil`
    * moves by the same time. If `how` has a `repair` and the job itself isn't requeued, nothing changes.
    */
-  returnFamily(key: JobKey, how: FamilyReturn & Conditional): Promise<FamilyAnswer>;
+  returnFamily(key: JobKey, how: FamilyReturn & Conditional & Deferral): Promise<FamilyAnswer>;
+
+  /** Continues `returnFamily` with descendants that it has deferred, in one transaction. */
+  returnDescendants(keys: readonly JobKey[], how: FamilyReturn & Deferral): Promise<Descendants>;
 }
 
 /**
@@ -114,10 +123,28 @@ export type FamilyReturn =
   | ({ readonly budget: 'rest'; readonly at?: Micros } & DoneBy)
   | ({ readonly budget: 'fresh' } & Resurrection);
 
+/** Lets a bulk call requeue the descendants that have a limit key at their own places in the order of creation. */
+export interface Deferral {
+  /** Those that were created later stay cancelled, and are returned as `deferred`. */
+  readonly keyedUntil?: Micros;
+}
+
+/** A descendant that `Deferral` has left cancelled. */
+export interface DeferredJob extends JobKey {
+  readonly createdAt: Micros;
+  readonly limitKey: string;
+}
+
 /** The result of `BulkChanges.returnFamily()`. */
-export interface FamilyAnswer {
+export interface FamilyAnswer extends Descendants {
   /** The result of `retry` or `resurrect` for the job itself. */
   readonly answer: RetryAnswer;
+}
+
+/** The result of `BulkChanges.returnDescendants()`. */
+export interface Descendants {
+  /** Absent if there are none. */
+  readonly deferred?: readonly DeferredJob[];
   /** The descendants that were requeued. */
   readonly children: ReadonlyArray<JobKey & { readonly state: 'queued' | 'awaiting' }>;
 }

@@ -6,6 +6,7 @@ import type { DoneBy } from '../contracts/audit-queries.ts';
 import type { JobStore } from '../contracts/job-store.ts';
 import type {
   CancelAnswer,
+  StoreCancelAnswer,
   MarkSucceededAnswer,
   ResurrectAnswer,
   Resurrection,
@@ -121,17 +122,18 @@ export async function cancelAndEmit(
   const answer = await store.cancel({ scope, id }, options);
   emitCancelled(events, { scope, id }, answer, options);
 
-  return answer;
+  return answer === 'withdrawn' ? 'finished' : answer;
 }
 
-/** Emits `cancel_requested` only if the store's `answer` is `cancelled` or `requested`. */
+/** Emits `cancel_requested` only if the job is cancelled, or asked to stop. */
 export function emitCancelled(
   events: EventEmitter,
   { scope, id }: JobKey,
-  answer: CancelAnswer,
+  stored: StoreCancelAnswer,
   { reason = null, actor }: { readonly reason?: string | null } & DoneBy,
 ): void {
-  if (events.isHeard && isCancelled(answer)) {
+  if (events.isHeard && isCancelled(stored)) {
+    const answer = stored === 'requested' ? stored : 'cancelled';
     events.emit({ event: 'cancel_requested', scope, id, answer, reason, actor: actor ?? null });
   }
 }
@@ -202,8 +204,8 @@ export async function markSucceededAndEmit(
   return 'succeeded';
 }
 
-export function isCancelled(answer: CancelAnswer): answer is 'cancelled' | 'requested' {
-  return answer === 'cancelled' || answer === 'requested';
+export function isCancelled(answer: StoreCancelAnswer): boolean {
+  return answer !== 'finished' && answer !== 'not_found';
 }
 
 export function isRequeued(answer: RetryAnswer | null): answer is 'queued' | 'awaiting' {
@@ -332,6 +334,8 @@ function logEvent(logger: Logger, event: JobsEvent): void {
 function logEnding(logger: Logger, event: JobsEvent<'attempt_settled' | 'attempt_recovered'>): void {
   if (event.state === 'failed') {
     logger.error({ ...event }, 'a job failed permanently');
+  } else if (event.state === 'interrupted' && 'outcome' in event && event.outcome === 'failed') {
+    logger.error({ ...event }, 'a job failed, and holds its ordered key until you resurrect or cancel it');
   } else if (event.state === 'interrupted') {
     logger.warn({ ...event }, "a job was interrupted and won't be retried automatically");
   } else if (event.failureReason === 'handler_error' && event.state === 'queued' && event.attempt === 1) {

@@ -21,7 +21,11 @@ export interface LimitOptions<Payload = never> {
   readonly concurrency?: number;
   /** The maximum number of starts of a key in any period, retries included. @default no limit */
   readonly rate?: RateLimit;
-  /** Runs the jobs of a key one at a time, in the order in which they were enqueued. @default false */
+  /**
+   * Runs the jobs of a key one at a time, in the order in which they were enqueued. A job that fails is `interrupted`, and
+   * holds its key, unless it has expired or its handler threw a `PermanentError`.
+   * @default false
+   */
   readonly ordered?: boolean;
 }
 
@@ -71,6 +75,11 @@ const limitField = Symbol.for('mikro-orm-jobs.definition.limit');
 /** The limits of a definition; undefined if it has no `limit` option. */
 export function limitOf(definition: object): Limit | undefined {
   return (definition as { readonly [limitField]?: Limit })[limitField];
+}
+
+/** Whether a job of this definition takes part in the order of a key. */
+export function hasOrderedKey(definition: object, { limitKey }: LimitKeys): boolean {
+  return isRealKey(limitKey) && limitOf(definition)?.ordered === true;
 }
 
 const oneKeyField = Symbol.for('mikro-orm-jobs.definition.hasOneLimitKey');

@@ -1,5 +1,5 @@
 import { InvalidSubmissionError } from '../basics/errors.ts';
-import { PermanentError } from '../basics/handler-errors.ts';
+import { permanentRefusal } from '../basics/handler-errors.ts';
 
 /** The property of a submission with its `undefinedIds`. Registered, for the CommonJS copy. */
 export const undefinedIdsField = Symbol.for('mikro-orm-jobs.submission.undefinedIds');
@@ -58,7 +58,7 @@ export function refuseMissingInName(
   keyless?: KeylessEntity,
 ): void {
   if (hasMissingValue(name, data) || (hasUndefined(name) && keyless?.('id') !== undefined)) {
-    throw new PermanentError(
+    throw permanentRefusal(
       `${what} contains \`${name.match(missingValue)![0]}\`, so a value is missing or is an object. For a generated ` +
         "id, flush first. For an optional value, write `value ?? ''`.",
     );

@@ -1,6 +1,7 @@
 import { dateOf, type Micros } from '../basics/clock.ts';
 import { maxErrorBytes } from '../basics/error-text.ts';
 import { JobsError } from '../basics/errors.ts';
+import { withFreesKey } from '../basics/handler-errors.ts';
 import { byteLength, cutToBytes } from '../basics/text.ts';
 import { listedName, type Checkpoint } from './steps.ts';
 
@@ -33,6 +34,8 @@ export interface StepFailure {
   readonly text: string;
   /** How many of the step's `maxAttempts` are used. */
   readonly used: number;
+  /** Set if the callback threw its own `PermanentError`. */
+  readonly freesKey?: true | undefined;
   /** Set if the step hasn't failed, but was interrupted (see `asInterruptedFailure`). */
   readonly isInterrupted?: true;
   /** When the retry that was interrupted became due. The row's own `deadline` would show the step as waiting. */
@@ -63,10 +66,10 @@ export function asInterruptedFailure(step: Checkpoint, earlier: Checkpoint | und
 }
 
 export function stepFailedError(step: Checkpoint): StepFailedError {
-  const { name, message, code, text } = failureOf(step);
+  const { name, message, code, text, freesKey = false } = failureOf(step);
   const cause = Object.assign(new Error(message), { name, stack: text }, code === undefined ? {} : { code });
 
-  return new StepFailedError(step.name, step.total, cause);
+  return withFreesKey(new StepFailedError(step.name, step.total, cause), freesKey);
 }
 
 /** How the progress message of a job begins that waits because it doesn't fit the deployed code. Other releases read it. */

@@ -1,4 +1,4 @@
-import type { AttemptRef, RunningAttempt, Settlement } from '../contracts/attempt.ts';
+import { stateAfter, type AttemptRef, type RunningAttempt, type Settlement } from '../contracts/attempt.ts';
 import { isExpiry } from '../contracts/expiry.ts';
 import type { AttemptStatus, NotEnded, RecoverAnswer, Recovered } from '../contracts/job-store.ts';
 import type { AttemptState, JobState } from '../job/states.ts';
@@ -64,8 +64,7 @@ export function stateSettledBefore(settlement: Settlement, fate: AttemptFate): J
     return 'cancelled';
   }
 
-  const { outcome } = settlement;
-  const reached = outcome === 'rescheduled' || outcome === 'snoozed' ? 'queued' : outcome;
+  const reached = stateAfter(settlement);
   // The attempt row looks the same whether the job finished or was requeued, so check the job too.
   const isOtherMove = hasRequeued(settlement, fate) === (reached !== 'queued');
 

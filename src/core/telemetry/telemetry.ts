@@ -1,5 +1,6 @@
 import type { JobMiddleware } from '../attempts/middleware.ts';
 import type { Backlog } from '../contracts/job-queries.ts';
+import type { HeldKey } from '../contracts/limits.ts';
 import type { JobsEvent } from '../events/events.ts';
 import type { Submission } from '../job/submission.ts';
 import type { TraceContext } from '../job/trace-context.ts';
@@ -21,6 +22,8 @@ export interface MeasuredJobs {
   backlog(): Promise<readonly Backlog[]>;
   /** How long ago the earliest due time of the pending outgoing messages passed, in ms. */
   messageLagMs(): Promise<number>;
+  /** Up to 100 ordered keys that an interrupted job holds. */
+  heldKeys(): Promise<readonly HeldKey[]>;
   /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
   problems(): Promise<readonly string[]>;
   /**

@@ -4,7 +4,7 @@ import { firstLineOf } from '../basics/text.ts';
 import type { Micros } from '../basics/clock.ts';
 import { timedId } from '../basics/timed-id.ts';
 import { logIn } from '../contracts/attempt-logs.ts';
-import type { AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
+import { stateAfter, type AttemptRef, type Progress, type Settlement } from '../contracts/attempt.ts';
 import { isExpiry } from '../contracts/expiry.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
@@ -191,7 +191,7 @@ function outcomeOf(job: JobRecord, settlement: Settlement, now: Micros): Outcome
   }
 
   const isRequeued = outcome === 'rescheduled' || outcome === 'snoozed';
-  const state = isRequeued ? 'queued' : outcome;
+  const state = stateAfter(settlement);
   const attemptState = outcome === 'rescheduled' ? 'failed' : outcome;
   const resultRef = outcome === 'succeeded' ? settlement.resultRef : null;
   const result = resultIn(settlement);
@@ -232,14 +232,16 @@ function progressAfter(job: JobRecord, report: Progress | null): Pick<JobRecord,
  */
 export function failureOf(
   { id, name }: Pick<JobRecord, 'id' | 'name'>,
-  { job }: Transition<unknown>,
+  { job, attempt }: Transition<unknown>,
 ): JobFailure | null {
   if (job?.state !== 'failed' && job?.state !== 'interrupted') {
     return null;
   }
 
   const message = firstLineOf(job.lastError || null);
-  return Object.freeze({ id, name, state: job.state, reason: job.failureReason!, message });
+  // A job that is `interrupted` only to hold its key has failed like any other.
+  const state = typeof attempt === 'object' && attempt.state === 'failed' ? 'failed' : job.state;
+  return Object.freeze({ id, name, state, reason: job.failureReason!, message });
 }
 
 /** Whether a transition cancels a job that has begun, which is when `onCancel` applies. */

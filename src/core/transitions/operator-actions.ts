@@ -3,8 +3,11 @@ import type { Micros } from '../basics/clock.ts';
 import type { DoneBy } from '../contracts/audit-queries.ts';
 import {
   RepairMismatchError,
-  type CancelAnswer,
+  type StoreCancelAnswer,
   type Conditional,
+  type Deferral,
+  type DeferredJob,
+  type Descendants,
   type FamilyReturn,
   type MarkSucceededAnswer,
   type Repair,
@@ -16,7 +19,7 @@ import {
 } from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
 import { compensationRefusal } from '../job/cancel-job.ts';
-import { limitKeysOf } from '../job/limit.ts';
+import { isRealKey, limitKeysOf } from '../job/limit.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import { isFinished } from '../job/states.ts';
 import { noteOf, type AuditNote } from '../rules/audit-note.ts';
@@ -44,18 +47,22 @@ export interface OperatorAction<Result> {
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
 
-/** Cancels a waiting job, or stores a cancel request on a running one. The first request is kept. */
+/** Cancels a waiting or interrupted job, or stores a cancel request on a running one. The first request is kept. */
 export function cancel(
   options: { readonly reason?: string | null } & DoneBy & Conditional,
-): OperatorAction<CancelAnswer> {
+): OperatorAction<StoreCancelAnswer> {
   return {
     options,
     decide(job, { now }) {
-      if (isFinished(job.state)) {
-        return { result: job.state === 'cancelled' ? 'cancelled' : 'finished' };
-      }
-
       const request = { cancelRequestedAt: now, cancelReason: options.reason ?? null, ...changedBy(options) };
+      if (job.state === 'interrupted') {
+        // It keeps its reason, so that a repeated cancel doesn't claim that the work was prevented.
+        return { result: 'withdrawn', job: { ...enter('cancelled', now), ...request } };
+      }
+      if (isFinished(job.state)) {
+        const wasPrevented = job.failureReason === 'cancel_requested' || job.failureReason === 'cancelled_by_parent';
+        return { result: job.state === 'cancelled' && wasPrevented ? 'cancelled' : 'finished' };
+      }
       if (job.state === 'running') {
         return { result: 'requested', ...(job.cancelRequestedAt === null && { job: request }) };
       }
@@ -65,7 +72,7 @@ export function cancel(
         job: { ...enter('cancelled', now), ...request, failureReason: 'cancel_requested' },
       };
     },
-    auditNote: (job, result) => noteOf('cancel', job, result, options),
+    auditNote: (job, result) => noteOf('cancel', job, result === 'withdrawn' ? 'cancelled' : result, options),
   };
 }
 
@@ -142,7 +149,7 @@ export function markSucceeded(
 }
 
 /** `children` only appears in the audit entry: it says that the call includes the job's descendants. */
-export type RequeueOptions = FamilyReturn & Conditional & Redo & { readonly children?: true };
+export type RequeueOptions = FamilyReturn & Conditional & Redo & Deferral & { readonly children?: true };
 
 /**
  * Requeues a finished job with its remaining attempts (retry, `rest`) or with a full set (resurrect, `fresh`), and
@@ -176,14 +183,46 @@ export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
  * Requeues a descendant of a requeued job, if a parent's outcome had cancelled it. The time spent cancelled counts
  * neither as queue delay nor against the retry deadline.
  */
-export function requeueDescendant({ budget, actor, callId }: FamilyReturn): OperatorAction<RetryAnswer | null> {
+export function requeueDescendant({
+  budget,
+  actor,
+  callId,
+  keyedUntil = Infinity,
+}: FamilyReturn & Deferral): OperatorAction<RetryAnswer | DeferredJob | null> {
   const options = { budget, actor, callId, children: true } as const;
+  const action = requeue(options);
 
   return {
-    ...requeue(options),
-    decide: (job, context) =>
-      isCancelledByParent(job) ? requeued(job, context, options, withoutWait(job, context.now)) : { result: null },
+    ...action,
+    decide(job, context) {
+      const { scope, id, createdAt, limitKey } = job;
+      if (!isCancelledByParent(job)) return { result: null };
+
+      return isRealKey(limitKey) && createdAt > keyedUntil
+        ? { result: { scope, id, createdAt, limitKey } }
+        : requeued(job, context, options, withoutWait(job, context.now));
+    },
+    auditNote: (job, result) => action.auditNote(job, result as RetryAnswer),
   };
+}
+
+/** Collects the results of `requeueDescendant`. */
+export class DescendantList {
+  readonly #children: Array<Descendants['children'][number]> = [];
+  readonly #deferred: DeferredJob[] = [];
+
+  get answer(): Descendants {
+    return { children: this.#children, ...(this.#deferred.length > 0 && { deferred: this.#deferred }) };
+  }
+
+  /** @returns whether the job was requeued, so that its own children can follow */
+  add({ scope, id }: JobKey, result: RetryAnswer | DeferredJob | null): boolean {
+    const isRequeued = result === 'queued' || result === 'awaiting';
+    if (isRequeued) this.#children.push({ scope, id, state: result });
+    else if (typeof result === 'object' && result !== null) this.#deferred.push(result);
+
+    return isRequeued;
+  }
 }
 
 /** Excludes jobs that were cancelled explicitly, which have a different failure reason. */

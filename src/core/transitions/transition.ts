@@ -36,16 +36,17 @@ export interface JobRecord extends JobKey {
   readonly cancelRequestedAt: Micros | null;
   readonly nextRunAt: Micros;
   readonly retryUntil: Micros | null;
+  readonly createdAt: Micros;
+  readonly limitKey?: string | null;
 }
 
 /** The fields to write. A missing field keeps its value. */
 export type JobPatch = Partial<
-  Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt'> & {
+  Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt' | 'limitKey'> & {
     readonly executorId: null;
     readonly startedAt: null;
     /** Null frees the job's unique key. Only a merge sets one. */
     readonly heldKey: string | null;
-    readonly createdAt: Micros;
     readonly priority: number;
     readonly payloadOverride: string;
     readonly limitKey: string;

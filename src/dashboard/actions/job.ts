@@ -1,6 +1,6 @@
 import type { Control, JobKey } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
-import { stepsOf } from '../../admin/operator/queries/job.ts';
+import { cancelOrWithdraw, stepsOf } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl } from '../pages/page.ts';
 import { cancelMembersQuery } from '../queries/job-list.ts';
 import { invalidValue } from '../http/http-errors.ts';
@@ -87,12 +87,13 @@ export const cancel = jobAction('cancel', {
   notices: {
     cancelled: successNotice('The job was cancelled and won’t start.'),
     requested: successNotice('Cancellation requested. The job stops when its handler reacts to the abort signal.'),
+    withdrawn: successNotice('The job was cancelled, but its work may have been done.'),
     finished: warningNotice('The job has already finished.'),
     not_found: notFound,
   },
   act: (jobs, id, form, actor) => {
     const reason = form.get('reason')?.trim();
-    return jobs.cancel(id, { actor, ...(reason && { reason }) });
+    return cancelOrWithdraw(jobs, id, { actor, ...(reason && { reason }) });
   },
   // A batch can have 100,000 members, so they get the preview and the confirmation of a bulk action.
   next: (key, form, result) =>

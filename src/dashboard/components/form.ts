@@ -13,14 +13,20 @@ interface ActionForm {
   readonly fields?: Readonly<Record<string, string | number | null | undefined>>;
   readonly content: Content;
   readonly className?: string;
+  /** The page to post to. @default the current one */
+  readonly href?: string;
   /** For controls outside the form that belong to it. */
   readonly id?: string;
 }
 
-/** A form that posts an action to the current URL. */
-export function actionForm({ access, action, fields = {}, content, className, id }: ActionForm): Html {
+/** A form that posts an action. */
+export function actionForm({ access, action, fields = {}, content, className, href, id }: ActionForm): Html {
   const hidden = [['action', action] as const, ...access.formFields, ...Object.entries(fields)];
-  return html` <form method="post" class="${className}" ${id !== undefined && html`id="${id}"`}>
+  return html` <form
+    method="post"
+    class="${className}"
+    ${id !== undefined && html`id="${id}"`}${href !== undefined && html` action="${href}"`}
+  >
     ${hidden.map(([name, value]) => value != null && html`<input type="hidden" name="${name}" value="${value}" />`)}
     ${content}
   </form>`;

@@ -59,15 +59,13 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
   };
 }
 
-function consequences({ name, next }: BulkPlan, { count, isMore, byState }: BulkCounts): Content[] {
+function consequences({ name }: BulkPlan, { count, byState }: BulkCounts): Content[] {
   const { cancelled = 0, interrupted = 0, running = 0 } = byState;
 
   switch (name) {
     case 'bulk-retry':
       return [
         'Each job gets as many new attempts as it had when it was enqueued. Dependent jobs that were cancelled as a result are requeued too.',
-        (count > maxBatchSize || isMore || Boolean(next)) &&
-          'Jobs are retried in batches, newest first, so the jobs of an ordered key can run out of order. To keep their order, retry them from the command line.',
         cancelled > 0 && 'Jobs with a failed or cancelled parent are skipped: retry the parent instead.',
         interrupted > 0 &&
           html`<strong>${jobsText(interrupted)} ${interrupted === 1 ? 'was' : 'were'} interrupted:</strong> the work may

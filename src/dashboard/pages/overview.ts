@@ -1,6 +1,7 @@
 import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { BoundedCount, DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
 import { empty, jobsText } from '../components/elements.ts';
+import { actionButton } from '../components/form.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
 import { groupFilters, patternText } from '../components/message-groups.ts';
 import { inboxTiles } from '../components/message-tabs.ts';
@@ -9,7 +10,7 @@ import { queueTable } from '../components/queue-table.ts';
 import { throughput } from '../components/throughput.ts';
 import { age } from '../components/time.ts';
 import { duration, numberText } from '../../admin/operator/format.ts';
-import { html, untrustedText, type Html } from '../html.ts';
+import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import { countInbox, displayedGroups, type DisplayedGroups } from '../../admin/operator/queries/incident.ts';
@@ -102,7 +103,7 @@ function limitKeysOf({ full, paused, isMore }: NonNullable<Overview['limitKeys']
 
 function listOf(alerts: readonly Alert[]): Html {
   return html`<ul class="concerns card">
-    ${alerts.map(({ kind, text, href, label }) => html`<li class="concern-${kind}"><span>${text}</span> <a class="button" href="${href}">${label}</a></li>`)}
+    ${alerts.map(({ kind, text, href, label, buttons }) => html`<li class="concern-${kind}"><span>${text}</span> ${buttons}<a class="button" href="${href}">${label}</a></li>`)}
   </ul>`; // prettier-ignore
 }
 
@@ -122,6 +123,7 @@ interface Alert {
   /** The page that explains or fixes the problem. */
   readonly href: string;
   readonly label: string;
+  readonly buttons?: Content;
 }
 
 const maxGroupsShown = 3;
@@ -138,9 +140,7 @@ async function alertsFor(
     if (problem.code === 'messages_dead_lettered' && letters?.groups.length) {
       alerts.push(messageGroupsAlert(context, letters));
     } else {
-      alerts.push(
-        ...alertsForProblem(await withShownGroupsMasked(context, problem), executors, context.options, context.now),
-      );
+      alerts.push(...alertsForProblem(await withShownGroupsMasked(context, problem), executors, context));
     }
   }
 
@@ -192,8 +192,7 @@ function messageGroupsAlert(context: Context, { groups, searchedTo, total }: Dis
 function alertsForProblem(
   problem: Problem,
   executors: readonly ExecutorSnapshot[],
-  options: CheckedOptions,
-  now: Date,
+  { options, now, access }: Context,
 ): Alert[] {
   const toExecutors = linkTo({ page: 'executors' });
 
@@ -239,10 +238,17 @@ function alertsForProblem(
       return [alert('warn', text, linkTo({ page: 'jobs', view: 'waiting', queue }))];
     }
     case 'key_blocked': {
-      const { key, scope, id } = problem;
+      const { key, scope, id, waiting, since } = problem;
+      const href = linkTo({ page: 'job', scope, id });
       const text = html`Ordered key ${untrustedText(key)} is blocked by the interrupted job ${untrustedText(id)}.
-        <span class="sub">The key’s jobs wait until you retry that job or mark it as succeeded.</span>`;
-      return [alert('bad', text, linkTo({ page: 'job', scope, id }))];
+        <span class="sub"
+          >${jobsText(waiting.count, waiting.isMore)} waiting. The job stopped ${age(since, now)}.</span
+        >`;
+      const buttons = [
+        actionButton({ access, href, action: 'retry', label: 'Retry' }),
+        actionButton({ access, href, action: 'cancel', label: 'Skip', kind: 'danger' }),
+      ];
+      return [{ ...alert('bad', text, href), buttons }];
     }
     case 'jobs_failed':
       return deadLetterAlerts(problem.groups, problem.isMore, options, now);

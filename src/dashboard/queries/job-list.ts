@@ -15,7 +15,7 @@ interface JobView {
   readonly states?: readonly JobState[];
   /** Restricts the view to jobs that aren't due yet, and that have or haven't failed. */
   readonly later?: Pick<ListFilter, 'hasFailed' | 'waitsForSignal'>;
-  readonly order: JobOrder;
+  readonly order: Exclude<JobOrder, 'oldest'>;
 }
 
 /** The views of the job list, in tab order. */

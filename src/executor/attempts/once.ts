@@ -2,7 +2,7 @@ import { microsOfMs, type Clock } from '../../core/basics/clock.ts';
 import { AmbientTransactionError, AttemptSettledError, InvalidOptionError } from '../../core/basics/errors.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { CallbackChanges, ChangeWatch, LazyEm } from '../../core/contracts/executor-environment.ts';
-import { KeyInProgressError, PermanentError } from '../../core/basics/handler-errors.ts';
+import { KeyInProgressError, permanentRefusal, type PermanentError } from '../../core/basics/handler-errors.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { FromJson } from '../../core/basics/from-json.ts';
@@ -323,7 +323,7 @@ export class Once<Em> implements OnceCalls {
 // These leave the key out: it is the user's data, and would split a group of dead letters.
 
 function cutShortError(cause: unknown): PermanentError {
-  return new PermanentError(
+  return permanentRefusal(
     'The callback of `job.once()` returned after `job.signal` had fired, so its work may be incomplete, and no result ' +
       'was stored. Check its effect before you retry the job, which calls it again. If it is safe to repeat, end it ' +
       'with `job.signal.throwIfAborted()`.',
@@ -332,7 +332,7 @@ function cutShortError(cause: unknown): PermanentError {
 }
 
 function unfinishedError(cause: unknown): PermanentError {
-  return new PermanentError(
+  return permanentRefusal(
     'The handler threw while a callback of `job.once()` was running, so no result was stored. Check its effect before ' +
       'you retry the job, which calls it again. Await all such calls, as with `Promise.allSettled()`, or set ' +
       "`onInterrupt: 'requeue'` if they are safe to repeat.",
@@ -341,7 +341,7 @@ function unfinishedError(cause: unknown): PermanentError {
 }
 
 function commitError(entity: string, cause: unknown): PermanentError {
-  return new PermanentError(
+  return permanentRefusal(
     `The callback of \`job.once()\` has had its effect, but its change to an entity ${entity} could not be committed. A ` +
       'retry skips the callback, so make that change yourself. To have it retried, make it after `job.once()`.',
     { cause },
@@ -349,7 +349,7 @@ function commitError(entity: string, cause: unknown): PermanentError {
 }
 
 function mixedError(entity: string, cause: unknown): PermanentError {
-  return new PermanentError(
+  return permanentRefusal(
     `The attempt failed after the callback of \`job.once()\` had changed an entity ${entity}. That change could not ` +
       'commit with the result, because it was mixed with others or in another ORM, and a retry skips the callback. ' +
       'Check its row. Change entities after `job.once()`, or flush before it.',

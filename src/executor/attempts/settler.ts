@@ -174,7 +174,7 @@ export class Settler {
   async #refused(group: readonly Entry[], error: unknown): Promise<void> {
     if (group.length === 1) {
       const entry = group[0]!;
-      const failure = failureForRefusedResult(entry.settlement, error);
+      const failure = failureForRefusedResult(entry.settlement, error, entry.isOrdered);
       return failure === null
         ? this.#postpone(entry, error)
         : this.#send(Object.assign(entry, { settlement: failure }));
@@ -330,6 +330,7 @@ export interface Ended {
   readonly attempt: Attempt;
   readonly settlement: Settlement;
   readonly endedAt: Micros;
+  readonly isOrdered?: boolean;
   /**
    * Returns the settlement to write. It is called before each try, because a failover may lie between two. Its read
    * precedes the write, so it misses a failover between them that causes no error. Only `job.transactional()` checks

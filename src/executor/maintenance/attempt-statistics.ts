@@ -68,7 +68,8 @@ export class AttemptStatistics {
   /** Counts an attempt's end, given the store's result of writing its outcome. */
   settled({ attempt, endedAt, settlement }: Ended, answer: SettleAnswer): void {
     if (answer.answer === 'settled') {
-      this.#ended(attempt, endedAt, answer.state, settlement.outcome === 'rescheduled');
+      const isHeld = answer.state === 'interrupted' && settlement.outcome === 'failed';
+      this.#ended(attempt, endedAt, isHeld ? 'failed' : answer.state, settlement.outcome === 'rescheduled');
     }
   }
 

@@ -95,7 +95,11 @@ export class StepRetries {
       isFailure: true,
       startedAt: sequence.enclosing?.startedAt,
       state: isFinal ? 'done' : 'open',
-      value: JSON.stringify({ ...describe(error, used), returned }),
+      value: JSON.stringify({
+        ...describe(error, used),
+        returned,
+        ...(asked.kind === 'permanent' && { freesKey: asked.freesKey }),
+      }),
       total: (stored?.total ?? 0) + 1,
       deadline,
     };

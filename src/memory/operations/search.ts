@@ -42,6 +42,7 @@ export function searchJobs(jobs: readonly StoredJob[], { order, after, limit }: 
 function timeFor(job: StoredJob, order: JobOrder): Micros | null {
   switch (order) {
     case 'created':
+    case 'oldest':
       return job.createdAt;
     case 'ended':
       return job.finishedAt;
@@ -52,7 +53,9 @@ function timeFor(job: StoredJob, order: JobOrder): Micros | null {
 
 function compare(a: SearchPosition, b: SearchPosition, order: JobOrder): number {
   const byKey = compareTexts(a.scopeHash, b.scopeHash) || compareTexts(a.id, b.id);
-  return order === 'due' ? a.at - b.at || a.createdAt - b.createdAt || byKey : b.at - a.at || -byKey;
+  return order === 'due' || order === 'oldest'
+    ? a.at - b.at || a.createdAt - b.createdAt || byKey
+    : b.at - a.at || -byKey;
 }
 
 /** Returns a predicate for all conditions of a filter. An empty list matches nothing. */

@@ -3,7 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
 import type { ExpiredJob, LaneExpiry } from '../../core/contracts/expiry.ts';
 import type { NotEnded, RecoverAnswer, Recovery, ReleaseAnswer } from '../../core/contracts/job-store.ts';
-import type { FamilyAnswer } from '../../core/contracts/operator-actions.ts';
+import type { Descendants, FamilyAnswer } from '../../core/contracts/operator-actions.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
 import { isRequeued } from '../../core/events/event-stream.ts';
 import {
@@ -38,6 +38,7 @@ import {
   settle,
 } from '../../core/transitions/executor-transitions.ts';
 import {
+  DescendantList,
   needsRootRequeued,
   requeue,
   requeueDescendant,
@@ -320,21 +321,26 @@ export function requeueWithDescendants(
     return { answer, children: [] };
   }
 
+  return { answer, ...requeueDescendants(database, database.jobs.childrenOf(key), options, clock) };
+}
+
+export function requeueDescendants(
+  database: MemoryDatabase,
+  children: readonly JobKey[],
+  options: RequeueOptions,
+  clock: CreationClock,
+): Descendants {
   const action = requeueDescendant(options);
-  const children: Array<FamilyAnswer['children'][number]> = [];
-  const parents = [key];
+  const found = new DescendantList();
+  const generations = [children];
   // An array iterator also visits elements that are appended during the loop.
-  for (const parent of parents) {
-    for (const { scope, id } of database.jobs.childrenOf(parent)) {
-      const state = applyAction(database, { scope, id }, action, clock);
-      if (isRequeued(state)) {
-        parents.push({ scope, id });
-        children.push({ scope, id, state });
-      }
+  for (const keys of generations) {
+    for (const key of keys) {
+      if (found.add(key, applyAction(database, key, action, clock))) generations.push(database.jobs.childrenOf(key));
     }
   }
 
-  return { answer, children };
+  return found.answer;
 }
 
 /** Implements `Redo`. Call it inside `atomically()`. */

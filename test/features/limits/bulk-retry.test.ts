@@ -50,23 +50,42 @@ forEachDriver(driver => {
 
     expect(requeued).toEqual(idsUpTo(1300));
     expect(answer).toEqual({ matched: 1300, affected: 1300 });
-    expect(progress).toEqual([0, 0, 50, 300, 550, 800, 1050, 1300]);
+    expect(progress).toEqual([250, 500, 750, 1000, 1250, 1300]);
   });
 
-  test('a numeric limit selects the newest jobs, and requeues them oldest first', async () => {
+  test('the oldest jobs are found by a scan in parts', async () => {
+    const ids = idsUpTo(900);
+    const isEntry = (index: number) => index % 7 === 0;
+    await on.jobs.submit(ids.map((id, index) => (isEntry(index) ? anEntry(id) : aSubmission({ id }))));
+
+    const found: string[] = [];
+    let cursor: string | undefined;
+    do {
+      const page = await on.jobs.admin.list(
+        { names: [post.name] },
+        { order: 'oldest', examine: 90, limit: 13, cursor },
+      );
+      found.push(...page.jobs.map(({ id }) => id));
+      cursor = page.next ?? undefined;
+    } while (cursor !== undefined);
+
+    expect(found).toEqual(ids.filter((_, index) => isEntry(index)));
+  });
+
+  test('a numeric limit selects the oldest jobs', async () => {
     await someEntries(310);
 
     expect(await on.jobs.deadLetters.resurrect(cancelled, { limit: 300 })).toEqual({ matched: 300, affected: 300 });
-    expect(requeued).toEqual(idsUpTo(310).slice(10));
+    expect(requeued).toEqual(idsUpTo(300));
   });
 
   test('retry() reports progress while it skips jobs without attempts', async () => {
     const once = defineJob<object>()({ name: 'once', maxAttempts: 1, limit: { key: () => 'b', concurrency: 1 } });
-    await someEntries(1);
     await on.jobs.submit([once.create({}), once.create({})]);
     const handler = on.jobs.handler(once, () => Promise.reject(new Error('broken')));
     const quiet = new Jobs({ orm: on.orm, clock: on.clock, logger: new Log() });
     await quiet.executor({ handlers: [handler] }).runUntilIdle();
+    await someEntries(1);
     const progress: unknown[] = [];
 
     await on.jobs.deadLetters.retry(cancelled, { limit: 1, onProgress: soFar => progress.push(soFar) });
@@ -75,20 +94,6 @@ forEachDriver(driver => {
       { matched: 1, affected: 0 },
       { matched: 2, affected: 0 },
       { matched: 3, affected: 1 },
-    ]);
-  });
-
-  test('a limit that leaves older jobs with keys behind logs a warning', async () => {
-    const log = new Log();
-    const jobs = new Jobs({ orm: on.orm, logger: log });
-    await someEntries(4);
-
-    await jobs.deadLetters.resurrect(cancelled, { limit: 2, preview: true });
-    await jobs.deadLetters.resurrect(cancelled, { limit: 2 });
-    await jobs.deadLetters.resurrect(cancelled, { limit: 2 });
-
-    expect(log.entries.filter(({ level }) => level === 'warn')).toEqual([
-      { level: 'warn', event: 'retry_may_reorder', operation: 'deadLetters.resurrect()' },
     ]);
   });
 
@@ -103,24 +108,59 @@ forEachDriver(driver => {
     expect(requeued).toEqual(['older', 'parent', 'child']);
   });
 
-  test.each([
-    ['before an older job of its key logs a warning', ['parent', 'other', 'child'], 1, 1],
-    ['in its turn logs nothing', ['parent', 'child', 'other'], 0, 4],
-  ])('a child that returns %s', async (_, ids, warnings, hoursApart) => {
-    const log = new Log();
-    const jobs = new Jobs({ orm: on.orm, logger: log });
+  /** `child` awaits `parent`, and `grandchild` awaits `child`. The filter `withdrawn` selects all but those two. */
+  async function aFamilyAmong(ids: string[], given = {}) {
+    const parents: Record<string, string> = { child: 'parent', grandchild: 'child' };
     for (const id of ids) {
-      const after = id === 'child' ? [{ scope: '', id: 'parent' }] : [];
-      // Creation times only increase, so the clock must pass those of the earlier tests.
-      on.clock.advance(hoursApart * 3_600_000);
-      await on.jobs.submit(post.create({ account: 'a' }, { id, after }));
+      const options = id in parents ? { after: [{ scope: '', id: parents[id]! }], ...given } : {};
+      await on.jobs.submit(post.create({ account: id === 'stranger' ? 'b' : 'a' }, { id, ...options }));
     }
-    await on.jobs.cancel('other');
-    await on.jobs.cancel('parent');
+    for (const id of ids.filter(id => !(id in parents))) await on.jobs.cancel(id);
+    on.clock.advance(1000);
+  }
+  const withdrawn = { ...cancelled, reasons: ['cancel_requested'] } as const;
 
-    await jobs.deadLetters.resurrect(cancelled, { limit: 'all', children: true });
+  test.each([
+    [['parent', 'other', 'child']],
+    [['parent', 'child', 'other']],
+    [['parent', 'other', 'child', 'next', 'grandchild', 'last']],
+  ])('with `children`, the jobs %j of a key return in that order', async ids => {
+    await aFamilyAmong(ids);
 
-    expect(log.entries.filter(({ event }) => event === 'retry_may_reorder')).toHaveLength(warnings);
+    await on.jobs.deadLetters.resurrect(withdrawn, { limit: 'all', children: true });
+
+    expect(requeued).toEqual(ids);
+  });
+
+  test('a child that returns after its parent keeps its delay', async () => {
+    const notBefore = new Date(on.clock.now() / 1000 + 3_600_000);
+    await aFamilyAmong(['parent', 'other', 'child'], { notBefore });
+
+    await on.jobs.deadLetters.resurrect(withdrawn, { limit: 'all', children: true });
+
+    expect(await on.jobs.get('child')).toMatchObject({ state: 'awaiting', nextRunAt: notBefore });
+  });
+
+  test('a child takes along the older jobs of its key that `limit` has left out', async () => {
+    await aFamilyAmong(['parent', 'stranger', 'other', 'child', 'last']);
+
+    const answer = await on.jobs.deadLetters.resurrect(withdrawn, { limit: 1, children: true });
+
+    expect(requeued).toEqual(['parent', 'other', 'child']);
+    expect(answer).toEqual({ matched: 2, affected: 2 });
+  });
+
+  test('a retry that `onProgress` stops leaves no child of a requeued job cancelled', async () => {
+    await aFamilyAmong(['parent', 'other', 'child']);
+    const onProgress = () => {
+      throw new Error('stop');
+    };
+
+    await expect(on.jobs.deadLetters.resurrect(withdrawn, { limit: 1, children: true, onProgress })).rejects.toThrow(
+      'stop',
+    );
+
+    expect(requeued).toEqual(['parent', 'other', 'child']);
   });
 
   test('with `children`, the result counts the selected children that returned with their parent', async () => {
@@ -159,11 +199,35 @@ forEachDriver(driver => {
     expect(requeued).toEqual(idsUpTo(4));
   });
 
-  test('the dashboard warns before a retry that takes several requests', async () => {
+  test('the command line previews and retries the oldest jobs up to --limit', async () => {
+    await someEntries(5);
+
+    const { out } = await operator.types('resurrect', '--state', 'cancelled', '--limit', '2', '--yes');
+
+    expect(out.match(/job-\d/g)).toEqual(idsUpTo(2));
+    expect(requeued).toEqual(idsUpTo(2));
+  });
+
+  test('the dashboard begins with the oldest jobs if a retry takes several requests', async () => {
     await someEntries(1001);
 
-    const preview = await visitor.get({ page: 'bulk', do: 'bulk-retry', view: 'cancelled' });
+    const form = { action: 'bulk-retry', confirmed: 'yes', until: new Date(on.clock.now() / 1000).toISOString() };
+    await visitor.post({ page: 'bulk', do: 'bulk-retry', view: 'cancelled' }, form);
 
-    expect(textOf(preview.text)).toContain('can run out of order');
+    expect(requeued).toEqual(idsUpTo(1000));
+  });
+
+  test('the dashboard refuses to retry a search with limit keys in several requests', async () => {
+    await someEntries(501);
+
+    const preview = await visitor.get({
+      page: 'bulk',
+      do: 'bulk-retry',
+      view: 'cancelled',
+      text: 'job-',
+      match: 'displayed',
+    });
+
+    expect(textOf(preview.text)).toContain('would reorder jobs with limit keys');
   });
 });

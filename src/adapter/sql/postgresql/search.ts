@@ -3,7 +3,7 @@ import { isBatch } from '../dependencies.ts';
 import { beforeAllLanes } from '../dialect.ts';
 import { foundColumns, snapshotColumns, type FoundJobRow } from '../job-row.ts';
 import { isInBatchOf } from '../search/filters.ts';
-import { afterCursor, allLanes, jobsOfSet, orders } from '../search/ranges.ts';
+import { afterCursor, allLanes, byCreationTime, jobsOfSet, orders } from '../search/ranges.ts';
 import {
   dueTimes,
   lastIdCharacter,
@@ -51,18 +51,18 @@ export const postgresqlSearch: SearchStatements = {
     ))`,
   }),
 
-  created: (t, { range, after, matching, limit }) => sql`
+  created: (t, { range, after, matching, limit }, order) => sql`
     select * from (
       select ${foundColumns}
       from (
         select * from ${t.job}
         where created_at <= ${range.last} and created_at >= ${range.first}
-        order by created_at desc ${opaqueNoLimit}
+        order by ${byCreationTime[order]} ${opaqueNoLimit}
       ) as part
-      where true ${afterCursor('created', after)} ${matching}
-      order by created_at desc fetch first (${limit}) rows with ties
+      where true ${afterCursor(order, after)} ${matching}
+      order by ${byCreationTime[order]} fetch first (${limit}) rows with ties
     ) as page
-    order by ${orders.created}
+    order by ${orders[order]}
     limit ${limit}
   `,
 

@@ -113,7 +113,7 @@ export function briefSearch(search: SearchStatements): SearchStatements<BriefRow
 
   return {
     ...search,
-    created: (...asked) => briefly(search.created(...asked), 'created'),
+    created: (...asked) => briefly(search.created(...asked), asked[2]),
     ended: (...asked) => briefly(search.ended(...asked), 'ended'),
     due: async (...asked) => briefly(await search.due(...asked), 'due'),
     readSmallSet: (t, set, order, part) =>

@@ -156,9 +156,12 @@ export const allLanes = 1_000_000;
 /** Every sort order ends with the primary key, so that it is total. */
 export const orders: Readonly<Record<JobOrder, Raw>> = {
   created: new Raw('created_at desc, scope_hash desc, id desc'),
+  oldest: new Raw('created_at, scope_hash, id'),
   ended: new Raw('finished_at desc, scope_hash desc, id desc'),
   due: new Raw('next_run_at, created_at, scope_hash, id'),
 };
+
+export const byCreationTime = { created: new Raw('created_at desc'), oldest: new Raw('created_at') };
 
 /** The keyset pagination condition for the rows after a cursor; begins with `and`. */
 export function afterCursor(order: JobOrder, after: SearchPosition | null): Statement {
@@ -170,6 +173,8 @@ export function afterCursor(order: JobOrder, after: SearchPosition | null): Stat
   switch (order) {
     case 'created':
       return sql`and (created_at, scope_hash, id) < (${at}, ${scopeHash}, ${id})`;
+    case 'oldest':
+      return sql`and (created_at, scope_hash, id) > (${at}, ${scopeHash}, ${id})`;
     case 'ended':
       return sql`and (finished_at, scope_hash, id) < (${at}, ${scopeHash}, ${id})`;
     case 'due':
@@ -200,7 +205,7 @@ export function smallSetsFor(
   return [
     ofScopes === null ? null : ofKeys(filter, ofScopes, begins),
     scope === undefined || recurringId === undefined ? null : [ofRecurringJob(filter, scope, recurringId)],
-    order === 'created' && states !== undefined && states.length > 0
+    (order === 'created' || order === 'oldest') && states !== undefined && states.length > 0
       ? [...new Set(states)].map(state => ofState(filter, state))
       : null,
   ].filter(set => set !== null);

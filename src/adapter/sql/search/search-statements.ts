@@ -8,7 +8,7 @@ import { unionAll } from '../syntax.ts';
 import type { Numeric } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 import type { BatchLookups, TextFunctions } from './filters.ts';
-import { afterCursor, orders, type SmallSet } from './ranges.ts';
+import { afterCursor, byCreationTime, orders, type SmallSet } from './ranges.ts';
 
 /**
  * A database's queries for reading jobs in a sort order. Each one names its index or leaves the planner no alternative,
@@ -37,10 +37,10 @@ export interface SearchStatements<R = FoundJobRow> extends TextFunctions, BatchL
    */
   scopeHashes(t: Tables, after: string, limit: number): Command<{ readonly hash: string }>;
 
-  /** Jobs by creation time, newest first. Uses the index `durable_job_listing`. */
-  created(t: Tables, part: BackwardPart): Statement<R>;
+  /** Jobs by creation time. Uses the index `durable_job_listing`. */
+  created(t: Tables, part: RangePart, order: CreationOrder): Statement<R>;
   /** Most recently finished first. Uses `durable_job_finished`, one range per state. */
-  ended(t: Tables, states: readonly FinishedState[], part: BackwardPart): Statement<R>;
+  ended(t: Tables, states: readonly FinishedState[], part: RangePart): Statement<R>;
   /** Earliest due first. Uses `durable_job_claim`, one range per lane (queue, name, version and priority). A database that can't join the lanes with their ranges reads them first, with `run`. */
   due(run: Run, t: Tables, part: DuePart): Promise<Statement<R>>;
   /**
@@ -62,6 +62,8 @@ export interface SearchStatements<R = FoundJobRow> extends TextFunctions, BatchL
 
 export type DueTimesRow = { readonly times: string | null; readonly share: Numeric };
 
+export type CreationOrder = keyof typeof byCreationTime;
+
 export type BoundRow = { readonly part_end: Numeric | null };
 
 export type GraphRow = SnapshotRow | { readonly id: null };
@@ -74,8 +76,8 @@ interface Part {
   readonly limit: number;
 }
 
-/** The arguments of `created` and `ended`: the creation or finish times in `range` are scanned, latest first. */
-interface BackwardPart extends Part {
+/** The arguments of `created` and `ended`: the creation or finish times in `range` are scanned. */
+interface RangePart extends Part {
   readonly range: InstantRange;
 }
 
@@ -107,11 +109,11 @@ export function rangeScans(forceIndex: (name: string) => Raw): Pick<SearchStatem
     // Ids are compared bytewise and contain no character above `~`.
     idsFrom: async (_, prefix) => sql`id >= ${prefix} and id < ${`${prefix}\x7f`}`,
 
-    created: (t, { range, after, matching, limit }) => sql`
+    created: (t, { range, after, matching, limit }, order) => sql`
       select ${foundColumns}
       from ${t.job} ${forceIndex('durable_job_listing')}
-      where created_at <= ${range.last} and created_at ${atOrAfter(range.first)} ${afterCursor('created', after)} ${matching}
-      order by ${orders.created}
+      where created_at <= ${range.last} and created_at ${atOrAfter(range.first)} ${afterCursor(order, after)} ${matching}
+      order by ${orders[order]}
       limit ${limit}
     `,
 
@@ -171,15 +173,15 @@ export function dueTimes(t: Tables, waitingLanes: Statement, { lanes, after, sha
 }
 
 /**
- * The creation time of the job that has `count` newer jobs in the range. It is the lower bound for a search statement
+ * The creation time of the job that follows `count` others in the range. It is the bound for a search statement
  * that may examine `count` jobs. An index-only scan.
  */
-export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number) {
+export function createdAtBound(t: Tables, { first, last }: InstantRange, count: number, order: CreationOrder) {
   return sql<BoundRow>`
     select created_at as part_end
     from ${t.job} ${t.syntax.useIndex('durable_job_listing')}
     where created_at <= ${last} and created_at >= ${first}
-    order by created_at desc
+    order by ${byCreationTime[order]}
     limit 1 offset ${t.syntax.limit(count)}
   `;
 }

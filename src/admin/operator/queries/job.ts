@@ -111,3 +111,12 @@ export async function heldMemberOf(jobs: Control, id: string, why: WhyWaiting | 
 export function usedAttempts({ attemptCount, attemptLimit, maxAttempts }: JobSnapshot): number {
   return attemptCount - (attemptLimit - maxAttempts);
 }
+
+/** Like `cancel()`, but tells an interrupted job that is now cancelled from one that stays as it was. */
+export async function cancelOrWithdraw(
+  jobs: Pick<Control, 'cancel' | 'get'>,
+  ...[id, options]: Parameters<Control['cancel']>
+) {
+  const answer = await jobs.cancel(id, options);
+  return answer === 'finished' && (await jobs.get(id))?.state === 'cancelled' ? 'withdrawn' : answer;
+}

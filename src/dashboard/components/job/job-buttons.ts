@@ -241,7 +241,7 @@ const byState: Readonly<Record<JobState, Reasons>> = {
   queued: whileActive,
   running: { ...whileActive, repair: 'the job is running' },
   failed: whenFinished,
-  interrupted: { ...whenFinished, 'run-again': 'retry the job, or mark it as succeeded' },
+  interrupted: { 'run-again': 'retry the job, or mark it as succeeded' },
   cancelled: { ...whenFinished, 'mark-succeeded': 'the job was cancelled' },
   succeeded: {
     ...whenFinished,
