@@ -139,6 +139,14 @@ function testFilterInWrite(current: () => Jobs | MemoryJobs): void {
 
   type Call = (calls: ReturnType<typeof interfering>) => Promise<unknown>;
 
+  test('a retry leaves out newer jobs that fail during the call, so that it ends', async () => {
+    await submit('early');
+    await fail('early');
+    const { deadLetters } = interfering(() => submit('late').then(() => fail('late')), 2);
+
+    expect(await deadLetters.resurrect(inMail, all)).toEqual({ matched: 1, affected: 1 });
+  });
+
   describe('a job that leaves the filter between the read and the write', () => {
     test.each<[string, JobFilter, () => Promise<unknown>]>([
       ['by starting', { states: ['queued'] }, () => start('left')],

@@ -122,19 +122,19 @@ forEachDriver(driver => {
     expect(await jobs().scope('').get('interrupted')).toMatchObject({ state: 'interrupted' });
   });
 
-  test('no more than the limit are changed, newest first', async () => {
+  test('no more than the limit are changed, oldest first', async () => {
     expect(await letters().resurrect({}, { limit: 2 })).toEqual({ matched: 2, affected: 2 });
 
-    expect((await letters().list()).jobs.map(({ id }) => id)).toEqual(['a']);
+    expect((await letters().list()).jobs.map(({ id }) => id)).toEqual(['c']);
   });
 
-  test('a retry and its preview continue with older jobs when newer ones have no attempts left', async () => {
+  test('a retry and its preview continue with newer jobs when older ones have no attempts left', async () => {
     await ended('starts-left', 'failed', 'timeout', 'tenant', report);
     await ended('spent', 'failed', 'timeout');
     const call = (preview: boolean) => letters().retry({}, { limit: 2, preview });
 
-    expect(await call(true)).toEqual({ matched: 3, affected: 2 });
-    expect(await call(false)).toEqual({ matched: 3, affected: 2 });
+    expect(await call(true)).toEqual({ matched: 4, affected: 2 });
+    expect(await call(false)).toEqual({ matched: 4, affected: 2 });
     expect((await letters().list()).jobs.map(({ id }) => id)).toEqual(['spent', 'b', 'a']);
     expect(await call(false)).toEqual({ matched: 3, affected: 0 });
   });

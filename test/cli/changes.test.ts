@@ -139,7 +139,10 @@ test('Ctrl+C during the count changes nothing', async () => {
 test.each([
   [['cancel'], 'Specify job IDs or the filters of `list`'],
   [['cancel', 'a', '--state', 'queued'], 'Specify job IDs or filters, not both.'],
-  [['cancel', '--state', 'failed'], 'Invalid --state "failed" for `cancel`. Use one of: awaiting, queued, running.'],
+  [
+    ['cancel', '--state', 'failed'],
+    'Invalid --state "failed" for `cancel`. Use one of: awaiting, queued, running, interrupted.',
+  ],
   [['purge', '--state', 'succeeded', '--yes', '--database', 'shop'], 'add --scope NAME'],
   [['retry', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],
   [['retry', '--since', 'yesterday'], 'Invalid --since "yesterday". Use a duration'],

@@ -12,7 +12,7 @@ import { now } from './builders.ts';
 
 const minute = 60_000_000;
 const transient = { kind: 'transient' };
-const permanent = { kind: 'permanent' };
+const permanent = { kind: 'permanent', freesKey: true };
 const refuse = () => {
   throw new Error('a trap');
 };

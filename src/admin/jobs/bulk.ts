@@ -43,13 +43,9 @@ export async function bulk(
   const hasTimeout = timeLimited in options;
   const totals = { matched: 0, affected: 0 };
   const left: Array<readonly ListPosition[]> = [];
-  // Without this bound, an ascending list wouldn't end while new jobs keep failing.
-  until ??= isOldestFirst
-    ? ((await store.list(filter, { after: null, limit: 1, hasTimeout }))[0]?.position.createdAt ?? -1)
-    : Infinity;
   const list = async (after: ListPosition | null, limit: number) => {
-    const listed = until < 0 ? [] : await store.list(filter, { after, limit, hasTimeout, isOldestFirst });
-    return listed.filter(({ position }) => position.createdAt <= until);
+    const listed = await store.list(filter, { after, limit, hasTimeout, isOldestFirst });
+    return listed.filter(({ position }) => position.createdAt <= (until ?? Infinity));
   };
 
   const changeBatch = async (keys: readonly ListPosition[]) => {
@@ -64,6 +60,10 @@ export async function bulk(
   };
 
   let page = await list(null, Math.min(limit, bulkBatch));
+  if (isOldestFirst && page.length > 0) {
+    // Without this bound, an ascending list wouldn't end while new jobs keep failing.
+    until ??= (await store.list(filter, { after: null, limit: 1, hasTimeout }))[0]?.position.createdAt ?? 0;
+  }
   while (page.length > 0 && totals.affected < limit) {
     const next = page.splice(0, limit - totals.affected);
     const changeable = new Set(await changeableAmong(next.map(({ job }) => job)));

@@ -22,11 +22,8 @@ interface ActionForm {
 /** A form that posts an action. */
 export function actionForm({ access, action, fields = {}, content, className, href, id }: ActionForm): Html {
   const hidden = [['action', action] as const, ...access.formFields, ...Object.entries(fields)];
-  return html` <form
-    method="post"
-    class="${className}"
-    ${id !== undefined && html`id="${id}"`}${href !== undefined && html` action="${href}"`}
-  >
+  const attributes = [id !== undefined && html`id="${id}"`, href !== undefined && html` action="${href}"`];
+  return html` <form method="post" class="${className}" ${attributes}>
     ${hidden.map(([name, value]) => value != null && html`<input type="hidden" name="${name}" value="${value}" />`)}
     ${content}
   </form>`;

@@ -73,7 +73,7 @@ forEachStore(queue => {
     await interrupt('a1');
     expect(await why('a2')).toMatchObject({
       holder: { ...holder, state: 'interrupted' },
-      text: expect.stringContaining('"a1" (interrupted) of the scope "acme" holds it. Resolve that job'),
+      text: expect.stringContaining('"a1" (interrupted) of the scope "acme" holds it. Retry that job'),
     });
   });
 
