@@ -72,8 +72,8 @@ test('a job polls until its export is done, and leaves no rows', async context =
   assert.deepEqual(await staged(orm.em.fork()), []);
 });
 
-test('a bulk retry keeps the order of a key, and warns if its limit leaves out older jobs', async context => {
-  const { jobs, warnings } = await start(context);
+test('a bulk retry keeps the order of a key, even with a limit', async context => {
+  const { jobs } = await start(context);
   const { clock, drain } = testJobs(jobs);
   const book = defineJob<{ cents: number }>()({ name: 'account.book', limit: { key: () => 'ann', ordered: true } });
   const booked: number[] = [];
@@ -86,22 +86,20 @@ test('a bulk retry keeps the order of a key, and warns if its limit leaves out o
   await drain({ handlers: [broken] });
 
   await jobs.deadLetters.resurrect({}, { limit: 1 });
-  assert.ok(warnings.includes('retry_may_reorder'));
   await drain({ handlers: [fixed] });
   await jobs.deadLetters.resurrect({}, { limit: 'all' });
   await drain({ handlers: [fixed] });
 
-  assert.deepEqual(booked, [4, 1, 2, 3]);
+  assert.deepEqual(booked, [1, 2, 3, 4]);
 });
 
 async function start(context: TestContext) {
   const orm = await MikroORM.init({ dbName: ':memory:', entities: [...jobEntities] });
   context.after(() => orm.close());
   await orm.schema.create();
-  const warnings: string[] = [];
-  const jobs = new Jobs({ orm, logger: { info() {}, warn: ({ event }) => void warnings.push(event), error() {} } });
+  const jobs = new Jobs({ orm, logger: { info() {}, warn() {}, error() {} } });
 
-  return { jobs, orm, warnings };
+  return { jobs, orm };
 }
 
 async function until(condition: () => Promise<boolean>): Promise<void> {
