@@ -6,7 +6,7 @@ import { rabbitmq, type HandleMessage, type RunningConsumer } from '../../../src
 /** The broker that an address names, with `warehouse` made ready by the test. NATS takes a comma-separated list. */
 export function brokerAt(
   url: string,
-  { logger, ...options }: { readonly logger?: Logger; readonly keepDeadLetters?: boolean } = {},
+  { logger }: { readonly logger?: Logger } = {},
 ): {
   readonly transport: Transport;
   readonly consume: (jobs: Jobs, handle: HandleMessage<EntityManager>) => Promise<RunningConsumer>;
@@ -15,14 +15,13 @@ export function brokerAt(
     const broker = nats({ connection: { servers: url.split(',') }, logger });
     return {
       transport: broker,
-      consume: (jobs, handle) =>
-        broker.consume(jobs, { stream: 'warehouse', durable: 'warehouse', ...options }, handle),
+      consume: (jobs, handle) => broker.consume(jobs, { stream: 'warehouse', durable: 'warehouse' }, handle),
     };
   }
 
   const broker = rabbitmq({ url, logger });
   return {
     transport: broker,
-    consume: (jobs, handle) => broker.consume(jobs, { queue: 'warehouse', ...options }, handle),
+    consume: (jobs, handle) => broker.consume(jobs, { queue: 'warehouse' }, handle),
   };
 }

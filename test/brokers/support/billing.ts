@@ -3,7 +3,6 @@ import type { HandleMessage } from '../../../src/transports/message-handler.ts';
 import { Log } from '../../executor/support/log.ts';
 import { eventually } from '../../faults/processes/support/wait.ts';
 import type { TestOrm } from '../../support/orm.ts';
-import { withoutReplayNotice } from '../../support/replay-notice.ts';
 import type { RawQueue, RawServer } from './raw-queues.ts';
 import { brokerAt } from './topic-clients.ts';
 
@@ -11,7 +10,7 @@ export type Options = Partial<JobsOptions<TestOrm['em']>>;
 
 let count = 0;
 
-/** A service with one queue, whose replicas use `keepDeadLetters`. Its messages' ids are their names. */
+/** A service with one queue. Its messages' ids are their names. */
 export class Billing {
   readonly name = `billing-${++count}`;
   readonly log = new Log();
@@ -26,7 +25,7 @@ export class Billing {
   constructor(server: RawServer, orm: TestOrm, options: Options = {}) {
     this.#server = server;
     this.#orm = orm;
-    this.jobs = withoutReplayNotice(new Jobs({ orm, logger: this.log, notifications: false, ...options }));
+    this.jobs = new Jobs({ orm, logger: this.log, notifications: false, ...options });
   }
 
   get ids(): string[] {
@@ -38,7 +37,7 @@ export class Billing {
     return this;
   }
 
-  /** Starts a replica, which looks for replays at once. */
+  /** Starts a replica. The one that receives looks for replays at once. */
   start(before: (id: string) => unknown = () => {}, options: object = {}) {
     return this.consume(async (_, message) => {
       await before(message.id);
@@ -47,7 +46,7 @@ export class Billing {
   }
 
   async consume(handle: HandleMessage<TestOrm['em']>, options: object = {}) {
-    const source = { ...this.queue.source, keepDeadLetters: true, ...options };
+    const source = { ...this.queue.source, ...options };
     const consumer = await brokerAt(this.#server.url, this.log).consume(this.jobs, source as never, handle);
     this.#consumers.push(consumer);
 
@@ -60,7 +59,7 @@ export class Billing {
     }
   }
 
-  /** Runs a bad deployment until it has rejected this many messages in total. */
+  /** Runs a bad deployment until it has rejected this many messages in total. They give up their keys. */
   async reject(total: number, options: object = {}): Promise<void> {
     const consumer = await this.start(fail, options);
     await this.untilRejected(total);
