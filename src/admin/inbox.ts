@@ -1,13 +1,13 @@
+import type { Clock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
-import type { Logger } from '../core/basics/logger.ts';
 import { isStorable, storable } from '../core/basics/text.ts';
 import type {
   DeadLetteredMessage,
+  HeldMessageKeys,
   InboxFilter,
   InboxQueries,
   InboxScope,
-  Overtaken,
   OutboxMessageSnapshot,
   ReplayAnswer,
   StoredDeadLetter,
@@ -25,15 +25,15 @@ import {
   type StartedReplay,
 } from '../core/internal-api/inbox-summary.ts';
 import type { MessageMatches, MessageQuery } from '../core/internal-api/message-search.ts';
-import { holdsBack } from '../core/internal-api/keys.ts';
 import { checkedInstant, checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import type { Message } from '../core/messages/message.ts';
 import { doneBy, type ActorOption } from './actor.ts';
-import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
+import { bulkActor, bulkBatch, checkedBulk, knownBulkOptions, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { maxTextLength } from './jobs/job-filter.ts';
 import { inboxGroupsOf, listMembers, scopeOfGroup, type InboxGroups } from './message-groups.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';
+import { heldMessageKeys } from './monitoring/overview.ts';
 
 /** One page of dead-lettered messages. */
 export interface InboxPage {
@@ -43,38 +43,57 @@ export interface InboxPage {
   readonly next: string | null;
 }
 
+/** An option of `inbox.replay()` and `inbox.replayAll()`. */
+export interface OutOfOrderOption {
+  /**
+   * Accepts that a stored dead letter that gave up its key may run after newer messages of that key. A letter gives it up
+   * with its handler's own `PermanentError`, and those of version 1.6 and earlier never held it.
+   * @default false
+   */
+  readonly outOfOrder?: boolean;
+}
+
 /**
  * Lets operators manage received messages that failed permanently. The bulk calls leave out messages that are
- * dead-lettered while they run, and their `matched` ignores the `limit`.
+ * dead-lettered while they run, and their `matched` ignores the `limit`. Messages that wait for their key are no dead
+ * letters: only `heldKeys()` and `get()` show them, and no call changes them.
  */
 export interface InboxControl {
   /** Lists dead-lettered messages, and unprocessed ones that reached their broker's delivery limit, in pages. */
   list(filter?: InboxFilter, page?: MessagePageOptions): Promise<InboxPage>;
   /**
-   * Has a message handled again, with fresh retries. If it is stored (`keepDeadLetters`), its consumer needs no broker
-   * for that. Otherwise it is resent if it came from this database's outbox, or you must redeliver it from your broker.
+   * Lists the keys that a dead letter holds, and those whose messages no consumer has run for five minutes. To free a
+   * key, replay or discard its holder. Without `keys`, a holder for which nothing waits is found only among the 1,000
+   * most recent dead letters.
    */
-  replay(messageId: string, consumer: string, options?: ActorOption): Promise<ReplayAnswer>;
+  heldKeys(filter?: Pick<InboxFilter, 'consumers' | 'keys'>): Promise<HeldMessageKeys>;
+  /**
+   * Has a message handled again, with fresh retries. If it is stored, its consumer needs no broker for that. Otherwise it
+   * is resent if it came from this database's outbox, or you must redeliver it from your broker.
+   *
+   * @throws ReplayOutOfOrderError without `outOfOrder`, if it gave up its key
+   */
+  replay(messageId: string, consumer: string, options?: ActorOption & OutOfOrderOption): Promise<ReplayAnswer>;
   /** Returns a stored message with its unmasked content, until it is processed or discarded. Otherwise null. */
   get(messageId: string, consumer: string): Promise<(Message & StoredDeadLetter) | null>;
   /**
    * Requests the replay of stored messages, consumer by consumer and oldest first, and doesn't wait for it. Those that were
    * stored without a key or without order run concurrently, in any order. Messages that
    * aren't stored, aren't replayable or already wait for their replay count as `matched`, and stay unchanged.
-   * Logs the warning `replay_overtakes` if it leaves older dead letters behind that may have the key of a queued one.
-   * Unstored ones count too, but with `ids` or `keys` it looks for them only among the 100 oldest dead letters.
    *
    * @throws InvalidOptionError before any SQL, also for a condition that is `undefined`
+   * @throws ReplayOutOfOrderError without `outOfOrder`, if any match gave up its key, also in a `preview`
    */
-  replayAll(filter: InboxFilter, options: BulkOptions): Promise<BulkAnswer>;
+  replayAll(filter: InboxFilter, options: BulkOptions & OutOfOrderOption): Promise<BulkAnswer>;
   /**
    * Permanently erases the content and error of dead letters, stored or not, in the order in which they failed. They
    * then count as processed: a redelivery is skipped until `unitOfWork.prune()` deletes the receipt. An unreadable
-   * delivery has no message id, so it is handled if it arrives again after `read` was fixed.
+   * delivery has no message id, so it is handled if it arrives again after `read` was fixed. The messages that wait
+   * behind an erased holder then run.
    *
    * With `ids` or `keys`, it also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose
    * replay waits for a delivery. `running` is present if started replays remain, which may still take effect. Even with
-   * `ids` or `keys`, it leaves those whose handler is running, unreadable Kafka records, and with `group`, `since` or
+   * `ids` or `keys`, it leaves those whose handler is running, unreadable deliveries, and with `group`, `since` or
    * `before` all that may match, because the start of a replay clears the time of the failure.
    *
    * An unstored replay that has been redelivered is a live message again. It stays, and only `ids` count it as `running`.
@@ -99,21 +118,13 @@ export interface InboxControl {
   startedReplays(filter: InboxFilter, latest?: number | null): Promise<readonly StartedReplay[]>;
   /** @internal Searches the inbox and the outbox. */
   search(query: MessageQuery): Promise<MessageMatches<OutboxMessageSnapshot>>;
-  /** @internal Counts the dead letters that a replay of `messages` would overtake, for a preview. */
-  overtaken(
-    filter: InboxFilter,
-    messages: readonly ReceiptName[],
-  ): Promise<ReadonlyArray<Readonly<Record<'stored' | 'unselectedUnstored', number>>>>;
 }
 
 interface InboxStores {
   readonly inbox: InboxQueries;
   readonly jobs: Pick<Store, 'noteCall'>;
   readonly events: EventEmitter;
-  readonly logger: Logger;
 }
-
-type ReplayOptions = BulkOptions & { readonly [holdsBack]?: (consumer: string, messageId: string) => boolean };
 
 type InternalFilter = InboxFilter & {
   readonly [onlyReceipts]?: readonly ReceiptName[];
@@ -123,7 +134,7 @@ type InternalFilter = InboxFilter & {
 
 type WithInbox = <T>(operation: string, work: (stores: InboxStores) => Promise<T>) => Promise<T>;
 
-export function inboxControlOf(withInbox: WithInbox): InboxControl {
+export function inboxControlOf(withInbox: WithInbox, clock: Clock): InboxControl {
   return Object.freeze({
     list: (filter: InboxFilter = {}, page: MessagePageOptions = {}) => {
       return withInbox('inbox.list()', ({ inbox }) => {
@@ -137,6 +148,11 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl {
       return withInbox('inbox.groups()', ({ inbox }) => {
         const { newest = 1000, ...filter } = checkKnown(options, [...conditions.filter(x => x !== 'group'), 'newest']);
         return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped));
+      });
+    },
+    heldKeys: (filter: InboxFilter = {}) => {
+      return withInbox('inbox.heldKeys()', ({ inbox }) => {
+        return heldMessageKeys(inbox, clock, checkedFilter(checkKnown(filter, ['consumers', 'keys'])));
       });
     },
     summarize: () => withInbox('inbox.list()', ({ inbox }) => inbox.summary()),
@@ -154,27 +170,17 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl {
         return inbox.search(query);
       });
     },
-    overtaken: (filter: InboxFilter, messages: readonly ReceiptName[]) => {
-      return withInbox('inbox.list()', async ({ inbox }) => {
-        const order = await inbox.replayOrder(checkedFilter(filter));
-        for (const consumer of new Set(messages.map(message => message.consumer))) {
-          const ids = messages.filter(message => message.consumer === consumer).map(({ id }) => id);
-          for (; ids.length > 0; await nextTurn()) await order.add({ consumer, ids: ids.splice(0, bulkBatch) });
-        }
-
-        return order.overtaken();
-      });
-    },
     get: (messageId: string, consumer: string) => {
       return withInbox('inbox.get()', ({ inbox }) => {
         return inbox.get(checkedText('messageId', messageId), checkedText('consumer', consumer));
       });
     },
-    replay: (messageId: string, consumer: string, options: ActorOption = {}) => {
+    replay: (messageId: string, consumer: string, options: ActorOption & OutOfOrderOption = {}) => {
       return withInbox('inbox.replay()', async ({ inbox, events }) => {
         const key = { messageId: checkedText('messageId', messageId), consumer: checkedText('consumer', consumer) };
-        const by = doneBy(options);
-        const answer = await inbox.replay(key.messageId, key.consumer, by);
+        const { outOfOrder, ...others } = checkKnown(options, ['actor', 'outOfOrder']);
+        const by = doneBy(others);
+        const answer = await inbox.replay(key.messageId, key.consumer, by, checkedOutOfOrder(outOfOrder));
         if (answer === 'resent' || answer === 'waits_for_delivery') {
           events.emit({ event: 'message_replayed', ...key, actor: by.actor ?? null, answer });
         }
@@ -182,7 +188,7 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl {
         return answer === 'already_requested' ? 'resent' : answer;
       });
     },
-    replayAll: (filter: InboxFilter, options: BulkOptions) => {
+    replayAll: (filter: InboxFilter, options: BulkOptions & OutOfOrderOption) => {
       return withInbox('inbox.replayAll()', stores => {
         return changeAll(stores, 'replay', filter, options, (consumer, messageId) => {
           const actor = options.actor ?? null;
@@ -207,15 +213,19 @@ export function inboxControlOf(withInbox: WithInbox): InboxControl {
 }
 
 async function changeAll(
-  { inbox, jobs, logger }: InboxStores,
+  { inbox, jobs }: InboxStores,
   action: 'replay' | 'discard',
   filter: InboxFilter,
-  options: ReplayOptions,
+  options: BulkOptions & OutOfOrderOption,
   onChanged: (consumer: string, messageId: string) => void,
 ): Promise<BulkAnswer & { readonly running?: number }> {
   const checked = checkedBulkFilter(filter);
-  const { limit, preview, onProgress } = checkedBulk(options);
-  const selection = await inbox.select(checked, action);
+  const { outOfOrder, ...others } = checkKnown(options, [
+    ...knownBulkOptions,
+    ...(action === 'replay' ? ['outOfOrder'] : []),
+  ]);
+  const { limit, preview, onProgress } = checkedBulk(others);
+  const selection = await inbox.select(checked, action, checkedOutOfOrder(outOfOrder));
   const { matched, changeable } = selection;
   if (preview || changeable === 0) {
     return { matched, affected: Math.min(changeable, limit), ...(selection.running && { running: selection.running }) };
@@ -229,37 +239,29 @@ async function changeAll(
     ...audited
   } = { ...checked, ...(filter.group !== undefined && { group: filter.group }) };
   const getActor = bulkActor(jobs, `${action}_message`, () => audited, recorded);
-  const isHeldBack = options[holdsBack];
-  const order = action === 'replay' && isHeldBack === undefined ? await inbox.replayOrder(checked) : null;
   let affected = 0;
-  for await (const { consumer, ids, replay } of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
-    const batch = { consumer, replay, ids: ids.filter(id => !isHeldBack?.(consumer, id)) };
-    if (batch.ids.length === 0) continue;
-    await order?.add(batch);
+  for await (const batch of selection.batches(() => Math.min(bulkBatch, limit - affected))) {
     const changed = await selection.change(batch, await getActor());
-    changed.forEach(id => onChanged(consumer, id));
+    changed.forEach(id => onChanged(batch.consumer, id));
     affected += changed.length;
     onProgress?.({ matched, affected });
     if (affected === limit) break;
     // SQLite is synchronous: yield to the event loop between batches.
     await nextTurn();
   }
-  (await order?.overtaken())?.forEach(overtaken => warnOfOrder(logger, overtaken));
 
   // Replays change their state during the call, so only a last read tells what is left.
   const running = (await selection.countLeft?.()) ?? 0;
   return { matched: Math.max(matched, affected + running), affected, ...(running > 0 && { running }) };
 }
 
-/** Names no key, because keys may be personal data. */
-function warnOfOrder(logger: Logger, { consumer, stored, unstored }: Overtaken): void {
-  if (stored + unstored === 0) return;
+/** @throws InvalidOptionError, because the string 'false' would otherwise accept the risk */
+function checkedOutOfOrder(outOfOrder: unknown = false): boolean {
+  if (typeof outOfOrder !== 'boolean') {
+    throw new InvalidOptionError('outOfOrder', 'be true or false', outOfOrder);
+  }
 
-  logger.warn(
-    { event: 'replay_overtakes', consumer, count: stored + unstored },
-    `\`inbox.replayAll()\` has queued messages ahead of older dead letters: ${stored} of the same keys that its filter ` +
-      `leaves out, and ${unstored} that aren't stored. To keep the order, redeliver the unstored ones first, and select whole keys.`,
-  );
+  return outOfOrder;
 }
 
 /** @throws InvalidOptionError for an unset variable or a missing `await`, which would widen the change */

@@ -84,7 +84,7 @@ function groupOf(members: readonly BriefDeadLetter[]): InboxGroup {
     pattern,
     count: members.length,
     replaying: members.filter(({ storage }) => storage === 'queued' || storage === 'running').length,
-    failedAgain: members.filter(({ storage }) => storage === 'failed_again').length,
+    failedAgain: members.filter(({ storage }) => storage === 'failed_again' || storage === 'released_again').length,
     last,
     examples: Object.freeze(members.slice(0, maxExamples).map(({ id }) => id)),
   });

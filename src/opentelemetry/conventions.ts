@@ -39,6 +39,9 @@ export const metricNames = {
   limit: 'mikro_orm_jobs.executor.limit',
   relayLag: 'mikro_orm_jobs.relay.lag',
   problems: 'mikro_orm_jobs.problems',
+  heldMessageKeys: 'mikro_orm_jobs.held_messages.keys',
+  heldMessagesWaiting: 'mikro_orm_jobs.held_messages.waiting',
+  heldMessagesSince: 'mikro_orm_jobs.held_messages.since',
 } as const;
 
 /**

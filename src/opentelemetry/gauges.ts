@@ -1,6 +1,7 @@
 import { context, type Meter } from '@opentelemetry/api';
 import type { Backlog, MeasuredJobs } from '../index.ts';
 import { attributes, metricNames } from './conventions.ts';
+import { observeHeldMessages, type HeldMessages } from './held-messages.ts';
 import { untraced } from './propagation.ts';
 
 /** One database's due jobs per queue, and how many seconds the oldest due job and outbox message have waited. */
@@ -20,6 +21,7 @@ export interface GaugeSource {
   load(): Promise<Load | null>;
   /** A value for each problem code: 1 while `jobs.health()` reports that problem, and 0 after it has ended. */
   problems(): Promise<ReadonlyMap<string, number>>;
+  heldMessages(): Promise<HeldMessages>;
 }
 
 /** All sources in this process. They are aggregated, because they share the gauges and would overwrite each other. */
@@ -32,6 +34,8 @@ export function addGaugeSource(source: GaugeSource): void {
 
 /** Creates the gauges. The sources are read only when the SDK collects metrics, so there is no timer. */
 export function observeGauges(meter: Meter): void {
+  observeHeldMessages(meter, () => [...sources].filter(source => source.isActive).map(source => source.heldMessages()));
+
   const gauge = (name: string, unit: string, description: string) => {
     return meter.createObservableGauge(name, { unit, description });
   };

@@ -28,6 +28,7 @@ import { attributes, system } from './conventions.ts';
 import { endSpan, errorSummary, withSpan } from './spans.ts';
 import { addGaugeSource, ExecutorLimits, LoadReader, ProblemReader, type GaugeSource, type Load } from './gauges.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
+import { heldMessageReader } from './held-messages.ts';
 import { instruments } from './instruments.ts';
 import { measureSending, rejectionsIn } from './sending.ts';
 
@@ -70,6 +71,7 @@ export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
 
 /** The telemetry hooks that one `Jobs` instance calls. They record its spans and metrics. */
 class Instrumentation implements JobsTelemetry, GaugeSource {
+  readonly heldMessages: GaugeSource['heldMessages'];
   readonly #jobs: MeasuredJobs;
   readonly #attempts: Attempts;
   readonly #limits = new ExecutorLimits();
@@ -108,6 +110,7 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     this.#hasBaggage = hasBaggage;
     this.#load = new LoadReader(jobs);
     this.#problems = new ProblemReader(jobs);
+    this.heldMessages = heldMessageReader(jobs);
     jobs.onMessaging(isActive => {
       this.#isMessaging = isActive;
       this.#problems.expire();

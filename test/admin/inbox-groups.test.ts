@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { onlyReceipts } from '../../src/core/internal-api/inbox-summary.ts';
-import { Jobs, type InboxFilter, type LogFields } from '../../src/index.ts';
+import { type InboxFilter } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useDeadLetters } from './support/dead-letters.ts';
@@ -139,23 +139,6 @@ forEachDriver(driver => {
       encoded(['a', 'b', null, 9e15]),
     ])('refuses %j', async group => {
       await expect(on.jobs.inbox.discard({ group } as never, all)).rejects.toMatchObject({ code: 'INVALID_OPTION' });
-    });
-
-    test('warns if its replay overtakes an older dead letter of the key with another error', async () => {
-      const warnings: LogFields[] = [];
-      const logger = { info: () => {}, error: () => {}, warn: (fields: LogFields) => void warnings.push(fields) };
-      const { inbox } = new Jobs({ orm: on.orm, clock: on.clock, logger });
-      await add(
-        { id: 'first', key: 'k', error: 'Error: timeout' },
-        { id: 'of another key', key: 'other', error: 'Error: timeout' },
-        { id: 'a', key: 'k', error: tariff(1) },
-        { id: 'b', key: 'k', error: tariff(2) },
-        { id: 'last', key: 'k', error: 'Error: timeout' },
-      );
-
-      await inbox.replayAll({ group: await groupOf('tariff') }, all);
-
-      expect(warnings).toEqual([{ event: 'replay_overtakes', consumer: 'billing', count: 1 }]);
     });
   });
 

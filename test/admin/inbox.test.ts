@@ -7,6 +7,7 @@ import { forEachDriver } from '../support/orm.ts';
 import { search, useDeadLetters, type DeadLetter } from './support/dead-letters.ts';
 
 const all = { limit: 'all' } as const;
+const inAnyOrder = { ...all, outOfOrder: true };
 const second = (count: number) => new Date(count * 1000);
 const many = (count: number, fields: (index: number) => Partial<DeadLetter> = () => ({})) =>
   Array.from({ length: count }, (_, index) => ({ id: `m-${String(index).padStart(4, '0')}`, ...fields(index) }));
@@ -83,7 +84,7 @@ forEachDriver(driver => {
       const answer = { matched: ids.length, affected: ids.length };
 
       expect(await listed(filter)).toEqual(ids);
-      expect(await on.jobs.inbox.replayAll(filter, all)).toEqual(answer);
+      expect(await on.jobs.inbox.replayAll(filter, inAnyOrder)).toEqual(answer);
       expect(await stored('queued')).toEqual(ids.toSorted());
       // A failing message may be an unstored replay, so a discard reports that it has left it.
       const left = filter.ids?.includes('live') && { matched: ids.length + 1, running: 1 };
@@ -108,7 +109,7 @@ forEachDriver(driver => {
         const id = `m-${index}`;
         expect((await on.jobs.inbox.list({ keys: [key] })).messages).toMatchObject([{ id, stored: { key } }]);
         expect(await on.jobs.inbox.get(id, 'billing')).toMatchObject({ key });
-        expect(await replayedBy(() => on.jobs.inbox.replayAll({ keys: [key] }, all))).toEqual([id]);
+        expect(await replayedBy(() => on.jobs.inbox.replayAll({ keys: [key] }, inAnyOrder))).toEqual([id]);
         expect(await on.jobs.inbox.discard({ keys: [key] }, { ...all, actor: 'ann' })).toMatchObject({ affected: 1 });
       }
     });
@@ -189,9 +190,12 @@ forEachDriver(driver => {
         const oldestFirst = messages.toSorted((a, b) => a.ordinal! - b.ordinal!).map(({ id }) => id);
         const progress: number[] = [];
 
-        const first = await replayedBy(() => on.jobs.inbox.replayAll(filter, { limit: 260 }));
+        const first = await replayedBy(() => on.jobs.inbox.replayAll(filter, { ...inAnyOrder, limit: 260 }));
         const rest = await replayedBy(() => {
-          return on.jobs.inbox.replayAll(filter, { ...all, onProgress: ({ affected }) => progress.push(affected) });
+          return on.jobs.inbox.replayAll(filter, {
+            ...inAnyOrder,
+            onProgress: ({ affected }) => progress.push(affected),
+          });
         });
 
         expect(first).toEqual(oldestFirst.slice(0, 260));
@@ -277,7 +281,7 @@ forEachDriver(driver => {
     ['discard', 'discard_message', 'discarded'],
   ] as const)('%s() as a bulk call', (method, action, answer) => {
     test('writes one audit entry for the call and one for each message, and none for a preview', async () => {
-      await add({ id: 'a', key: 'k' }, { id: 'b', key: 'k', consumer: 'shipping' });
+      await add({ id: 'a', key: 'k', holds: true }, { id: 'b', key: 'k', holds: true, consumer: 'shipping' });
       const filter = { keys: ['k'], since: second(1) };
 
       await on.jobs.inbox[method](filter, { ...all, actor: 'ann', preview: true });

@@ -23,7 +23,7 @@ forEachDriver(driver => {
   };
   /** Requests and claims replays, as their consumer does. */
   const start = async (...ids: string[]) => {
-    await on.jobs.inbox.replayAll({ ids }, all);
+    await on.jobs.inbox.replayAll({ ids }, { ...all, outOfOrder: true });
     const owner = store();
     await owner.claim(ids);
     return owner;

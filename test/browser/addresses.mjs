@@ -24,6 +24,7 @@ export const addresses = {
   recurring: 'page=recurring',
   messages: 'page=messages',
   'messages-groups': 'page=messages&view=groups',
+  'messages-held': 'page=messages&view=held',
   'messages-replays': 'page=messages&view=replays',
   'messages-received': 'page=messages&view=received',
   'messages-discard': 'page=bulk-messages&do=discard-all-dead-letters',

@@ -35,8 +35,9 @@ test(
       const manager = await jetstreamManager(client);
       await manager.streams.add({ name: 'events', subjects: ['order.*'] });
       await manager.consumers.add('events', { durable_name: 'billing', ack_policy: 'explicit' });
-      const source = { stream: 'events', durable: 'billing', keepDeadLetters: true };
+      const source = { stream: 'events', durable: 'billing', maxFailures: 0 };
       consumer = await broker.consume(jobs, source, async (_, { id }) => {
+        if (id === 'h-1') throw new Error('no such account');
         if (!isFixed) throw new PermanentError('unknown currency');
         handled.push(id);
       });
@@ -45,16 +46,22 @@ test(
           outgoing('m-1', 'order.paid', 'order:42', content),
           outgoing('m-2', 'order.paid', 'order:42', content),
           outgoing('m-3', 'order.tested', markup, content),
+          outgoing('h-1', 'order.placed', 'order:7', content),
+          outgoing('h-2', 'order.placed', 'order:7', content),
         ],
         new AbortController().signal,
       );
-      await until(async () => (await jobs.inbox.list()).messages.filter(({ stored }) => stored).length === 3);
+      await until(async () => (await jobs.inbox.list()).messages.filter(({ stored }) => stored).length === 4);
+      await until(async () => (await jobs.inbox.heldKeys()).keys[0]?.nextId === 'h-2');
       isFixed = true;
 
       await visit(address, repair, { reducedMotion: 'reduce' });
 
-      await until(() => handled.length === 2);
-      assert.deepEqual(handled, ['m-1', 'm-2']);
+      await until(() => handled.length === 3);
+      assert.deepEqual(
+        handled.filter(id => id !== 'h-2'),
+        ['m-1', 'm-2'],
+      );
       assert.deepEqual((await jobs.inbox.list()).messages, []);
     } finally {
       await consumer?.stop();
@@ -65,6 +72,13 @@ test(
 );
 
 async function repair(page, open) {
+  await open('');
+  await check(page, 'the overview');
+  const held = page.getByRole('row').filter({ hasText: 'order:7' });
+  await held.locator('summary', { hasText: 'Skip' }).click();
+  await held.getByRole('button', { name: 'Skip message' }).click();
+  await page.getByRole('heading', { name: 'No held keys' }).waitFor();
+
   await open('');
   await page.getByRole('searchbox').fill('order 42');
   await page.keyboard.press('Enter');
@@ -80,7 +94,7 @@ async function repair(page, open) {
   await page.getByRole('link', { name: 'View as list' }).click();
   await check(page, 'the list');
   await page.getByRole('row').filter({ hasText: 'm-2' }).getByRole('button', { name: 'Replay' }).click();
-  await page.getByRole('link', { name: 'Replay all of this key' }).waitFor();
+  await page.getByRole('button', { name: 'Replay out of order' }).waitFor();
   await check(page, 'the question about the order');
   await page.getByRole('link', { name: 'Back', exact: true }).click();
   await page.locator('summary', { hasText: 'Filter' }).click();
@@ -90,6 +104,7 @@ async function repair(page, open) {
   await page.getByRole('link', { name: 'Replay all' }).click();
   await page.getByText('2 stored:').waitFor();
   await check(page, 'the preview');
+  await page.getByLabel('Replay out of order').check();
   await page.getByRole('button', { name: 'Replay 2 dead letters' }).click();
   await page.getByText('2 messages will be replayed.').waitFor();
 

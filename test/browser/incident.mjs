@@ -41,7 +41,7 @@ export async function openIncident(test) {
   await manager.streams.add({ name: 'events', subjects: ['order.*'] });
   for (const { consumer: durable, name } of [causes.tariff, causes.carrier]) {
     await manager.consumers.add('events', { durable_name: durable, ack_policy: 'explicit', filter_subject: name });
-    const source = { stream: 'events', durable, consumer: durable, keepDeadLetters: true };
+    const source = { stream: 'events', durable, consumer: durable };
     const consumer = await broker.consume(jobs, source, async (_, { content }) => {
       const { cause, n } = JSON.parse(content);
       const error = errors.get(cause)?.(n);

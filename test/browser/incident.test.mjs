@@ -42,6 +42,7 @@ for (const [title, context] of [
       await row('No tariff').getByRole('link', { name: 'Replay group' }).click();
       await page.getByLabel('To confirm').fill('112');
       await look('preview');
+      await page.getByLabel('Replay out of order').check();
       await page.getByRole('button', { name: 'Replay 112 dead letters' }).click();
       await page.getByText('112 messages will be replayed').waitFor();
       await look('groups during the replay');
@@ -59,12 +60,14 @@ for (const [title, context] of [
       else for (const box of await page.getByRole('checkbox').all()) await box.check();
       await look('selected rows');
       await page.getByRole('button', { name: 'Replay selected' }).click();
+      await page.getByLabel('Replay out of order').check();
       await page.getByRole('button', { name: 'Replay 2 dead letters' }).click();
       await page.getByText('2 messages will be replayed').waitFor();
 
       errors.delete('carrier');
       await page.getByRole('navigation', { name: 'Inbox' }).getByRole('link', { name: 'Dead letters' }).click();
       await row('responded with 422').getByRole('link', { name: 'Replay group' }).click();
+      await page.getByLabel('Replay out of order').check();
       await page.getByRole('button', { name: 'Replay 48 dead letters' }).click();
       await row('test account').getByRole('link', { name: 'Discard group' }).click();
       await page.getByLabel('To confirm').fill('14');

@@ -49,20 +49,6 @@ forEachDriver(driver => {
       expect([(await listed()).length, await queued()]).toEqual([6, ['requested']]);
     });
 
-    test('counts the letters that will run in any order, and promises no order for them', async () => {
-      await add(
-        { id: 'ordered', stored: 'stored', key: 'a' },
-        { id: 'without key', stored: 'stored' },
-        { id: 'without order', stored: 'stored', key: 'b', ordered: false },
-        { id: 'requested', stored: 'queued' },
-      );
-      const { out } = await operator.types(...replay);
-
-      expect(out).toContain('! 2 were stored without a key or without order, and will run concurrently');
-      expect(out).not.toContain('oldest first');
-      expect((await operator.types(...replay, '--key', 'a')).out).not.toContain('any order');
-    });
-
     test('replays both kinds, leaves unreadable ones, and prints the next steps', async () => {
       await addEachKind();
       const { code, out } = await new Operator(on, { answers: ['y'] }).types(...replay);
@@ -71,7 +57,7 @@ forEachDriver(driver => {
       expect(out).toMatch(
         /1 stored: queued.*\n.*1 not stored: queued for resending.*\n.*1 not stored: reset.*\n.*1 unreadable/,
       );
-      expect(out).toMatch(/running consumer with `keepDeadLetters`.*RabbitMQ: move.*NATS: recreate/s);
+      expect(out).toMatch(/running consumer replays.*RabbitMQ: move.*NATS: recreate/s);
       expect(await queued()).toEqual(['requested', 'stored']);
       expect(await listed()).toEqual(['other', 'requested', 'stored', unreadable.id]);
       expect(await on.jobs.outbox.get('own')).toMatchObject({ state: 'pending' });
@@ -115,68 +101,18 @@ forEachDriver(driver => {
       expect(order).toEqual(['e', 'c', 'a', 'b', 'd']);
     });
 
-    test('holds back only the ordered letters that could overtake a redelivery, until it is repeated', async () => {
-      const keyed = { stored: 'stored', key: 'order:42' } as const;
-      await add(
-        { id: 'own', isOwn: true, received: -9000 },
-        { id: 'earlier', ...keyed, received: -8000 },
-        { id: 'foreign', received: -7000 },
-        { id: 'with it', ...keyed, received: -7000 },
-        { id: 'later', ...keyed, received: -6000 },
-        { id: 'last foreign' },
-        { id: 'keyless', stored: 'stored' },
-        { id: 'unordered', ...keyed, ordered: false },
-        { id: 'other', ...keyed, consumer: 'shipping' },
-      );
-      const command = [...replay, '--consumer', 'shipping'];
+    test('asks before any change if a letter gave up its key, and --yes is no answer to that', async () => {
+      await add({ id: 'foreign' }, { id: 'paid', stored: 'stored', key: 'order:42', isReleased: true });
 
-      expect((await operator.types(...command)).out).toContain(
-        '3 stored dead letters with a key will be held back, unless',
-      );
-      const { code, out, err } = await operator.types(...command, '--yes', '--json');
-
-      expect([code, JSON.parse(out)]).toMatchObject([1, { affected: 7, queued: 4, waitsForDelivery: 2, heldBack: 2 }]);
-      expect(err).toMatch(/Redeliver those first.*repeat this command/);
-      expect(err).not.toContain('replayAll');
-      expect(await queued()).toEqual(['earlier', 'keyless', 'other', 'unordered']);
-      expect(await operator.types(...command, '--yes')).toMatchObject({
-        code: 0,
-        out: expect.not.stringContaining('held'),
+      expect(await operator.types(...replay, '--yes')).toMatchObject({
+        code: 2,
+        err: expect.stringMatching(/1 dead letter gave up its key.*add --out-of-order/s),
       });
-      expect(await queued()).toHaveLength(6);
-    });
+      expect((await new Operator(on, { answers: ['n'] }).types(...replay, '--yes')).code).toBe(2);
+      expect([await listed(), await queued()]).toEqual([['foreign', 'paid'], []]);
 
-    test('warns if an unstored letter is newer than a stored one with a key, which holding back cannot order', async () => {
-      await add({ id: 'old', received: -2 * hour }, { id: 'paid', stored: 'stored', key: 'order:42', received: -hour });
-      expect((await operator.types(...replay)).out).not.toContain('redeliver them first');
-
-      await add({ id: 'new' });
-      expect((await operator.types(...replay)).out).toContain('redeliver them first');
-    });
-
-    test('counts the held-back letters in its result', async () => {
-      await add({ id: 'foreign' }, { id: 'later', stored: 'stored', key: 'order:42' });
-
-      expect((await operator.types(...replay, '--yes')).out).toMatch(/1 not stored: reset.*\n +1 stored: held back/);
-    });
-
-    test('previews the older letters that a selection leaves out, and says so only once', async () => {
-      const old = { stored: 'stored', received: -2 * hour, failed: -2 * hour } as const;
-      await add(
-        { id: 'paid', ...old, key: 'order:42' },
-        { id: 'other key', ...old, key: 'order:7' },
-        { id: 'unordered', ...old, key: 'order:42', ordered: false },
-        { id: 'foreign', received: -2 * hour, failed: -2 * hour },
-        { id: 'own', isOwn: true, received: -hour },
-        { id: 'refunded', stored: 'stored', key: 'order:42' },
-      );
-
-      expect((await operator.types(...replay)).out).not.toContain('leaves out');
-      expect((await operator.types(...replay, '--key', 'order:42')).out).not.toContain('of its keys');
-      expect((await operator.types(...replay, '--since', '1h')).out).toMatch(
-        /leaves out 1 older dead letter of its keys.*\n.*leaves out 1 older dead letter without stored content/,
-      );
-      expect(await operator.types(...replay, '--since', '1h', '--yes')).toMatchObject({ code: 0, err: '' });
+      expect((await new Operator(on, { answers: ['y', 'y'] }).types(...replay)).code).toBe(0);
+      expect(await queued()).toEqual(['paid']);
     });
 
     test('Ctrl+C stops it, and the newer messages stay listed', async () => {
@@ -355,28 +291,19 @@ forEachDriver(driver => {
       expect(code).toBe(exitCode);
     });
 
-    test('asks before it overtakes an older dead letter, and names the command for the whole key', async () => {
-      await add({ id: 'shipped', stored: 'stored', key: 'order:42', failed: 0 });
+    test('needs --out-of-order for a letter that gave up its key', async () => {
+      await add({ id: 'paid', stored: 'stored', key: 'order:1', isReleased: true });
 
-      expect(await replayOne('shipped')).toMatchObject({
-        code: 2,
-        err: expect.stringMatching(/before 1 older dead letter.*replay --consumer billing --key order:42\n/s),
-      });
-      expect(await queued()).toEqual(['requested']);
-      expect((await operator.types('messages', 'replay', 'shipped', 'billing', '--yes')).code).toBe(0);
-      expect(await replayOne('stored')).toMatchObject({ code: 0, err: expect.not.stringContaining('older') });
+      expect((await operator.types('messages', 'replay', 'paid', 'billing', '--yes')).code).toBe(2);
+      expect(await queued()).not.toContain('paid');
+      expect((await operator.types('messages', 'replay', 'paid', 'billing', '--out-of-order')).code).toBe(0);
+      expect(await queued()).toContain('paid');
     });
 
     test("doesn't ask about a key that orders nothing", async () => {
-      await add(...many(2, { stored: 'stored', key: 'order:1', ordered: false }));
+      await add(...many(2, { stored: 'stored', key: 'order:1', ordered: false, isReleased: true }));
 
       expect((await replayOne('m-1')).code).toBe(0);
-    });
-
-    test('leaves a masked key out of that command', async () => {
-      await add(...many(2, { stored: 'stored', key: 'tok_secret', content: '{"cardToken":"tok_secret"}' }));
-
-      expect((await replayOne('m-1')).err).toContain('replay --consumer billing\n');
     });
 
     test('an unstored message then waits for a delivery, and its error is an earlier one once it is processed', async () => {

@@ -51,9 +51,9 @@ forEachDriver(driver => {
     await unitOfWork.consume({ id, name, version, content }, consumer, reject).catch(() => {});
     if (state !== null) {
       await execute(
-        `insert into durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, document)
-         values (?, ?, '<b>eu</b>/billing', true, ?, ?, ?, ?)`,
-        [id, consumer, key, on.clock.now(), state, JSON.stringify({ content, key })],
+        `insert into durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, token, document)
+         values (?, ?, '<b>eu</b>/billing', true, ?, ?, ?, ?, ?)`,
+        [id, consumer, key, on.clock.now(), state, more.token ?? null, JSON.stringify({ content, key })],
       );
     }
   }
@@ -169,7 +169,7 @@ forEachDriver(driver => {
   });
 
   test('one message is replayed or discarded for one consumer, and the list keeps its filter', async () => {
-    await add('m-1');
+    await add('m-1', { token: 'holds' });
     await add('m-1', { consumer: 'shipping' });
     const post = (action: string, consumer: string) =>
       visitor.post({ ...list, key: 'order:42' }, { action, id: 'm-1', consumer });
@@ -184,40 +184,27 @@ forEachDriver(driver => {
     expect(await read({ page: 'audit' })).toMatch(/ann discard message m-1.*ann replay message m-1/);
   });
 
-  test('a replay that would overtake an older dead letter of its key needs a confirmation', async () => {
+  test('the replay of a letter that gave up its key needs a confirmation', async () => {
     await add('paid');
-    await add('shipped');
-    const form = { action: 'replay-message', id: 'shipped', consumer: 'billing' };
 
-    const page = await visitor.post(list, form);
-    expect(textOf(page.text)).toMatch(/out of order.*1 older dead letter with the key order:42/);
-    expect(linkNamed(page, 'Replay all')).toEqual({ ...replayAll, consumer: 'billing', key: 'order:42' });
+    const page = await visitor.post(list, { action: 'replay-message', id: 'paid', consumer: 'billing' });
+    expect(textOf(page.text)).toMatch(/Replay out of order\?.*may run after newer messages/);
     expect(await queued()).toEqual([]);
     await visitor.post(list, hiddenFields(page.text));
-    expect(await queued()).toEqual(['shipped']);
+    expect(await queued()).toEqual(['paid']);
   });
 
-  test('a replay needs no confirmation if it overtakes nothing that could be replayed', async () => {
-    await add('requested', {}, 'queued');
-    await add('broken', {}, 'unreadable');
+  test('"Replay all" changes nothing until the operator accepts that letters run out of order', async () => {
     await add('unstored', {}, null);
-    await add('other-key', { key: 'order:7' });
-    await add('other-consumer', { consumer: 'shipping' });
     await add('paid');
-    await add('shipped');
+    const page = await visitor.get(replayAll);
+    const form = hiddenFields(page.text.slice(page.text.lastIndexOf('<form')));
 
-    for (const id of ['unstored', 'paid', 'shipped']) {
-      expect((await visitor.post(list, { action: 'replay-message', id, consumer: 'billing' })).status).toBe(303);
-    }
-    expect(await queued()).toEqual(['requested', 'paid', 'shipped']);
-  });
-
-  test('the confirmation of a replay does not reveal a masked key', async () => {
-    for (const id of ['paid', 'shipped']) await add(id, { key: 'tok_4711', content: '{"token":"tok_4711"}' });
-
-    const page = await visitor.post(list, { action: 'replay-message', id: 'shipped', consumer: 'billing' });
-    expect(page.text).not.toContain('tok_4711');
-    expect(linkNamed(page, 'Replay all of this consumer')).toEqual({ ...replayAll, consumer: 'billing' });
+    expect(textOf(page.text)).toMatch(/1 dead letter gave up its key.*Replay out of order/);
+    expect((await visitor.post(replayAll, form)).status).toBe(422);
+    expect([await listed(), await queued()]).toEqual([['paid', 'unstored'], []]);
+    await visitor.post(replayAll, { ...form, outOfOrder: 'yes' });
+    expect(await queued()).toEqual(['paid']);
   });
 
   test('a preview by key counts the dead letters that have no key, also if nothing matches', async () => {
@@ -258,7 +245,7 @@ forEachDriver(driver => {
   });
 
   test('"Replay all" shows the counts, and replays only what it has shown', async () => {
-    await add('kept');
+    await add('kept', { token: 'holds' });
     await add('older', {}, null);
     await add('broken', {}, 'unreadable');
     await add('other', { consumer: 'shipping' });
@@ -309,43 +296,6 @@ forEachDriver(driver => {
 
     expect(await follow(await rest.confirm())).toContain('2 messages will be replayed.');
     expect((await queued()).slice(998)).toEqual(['n-999', 'n-1000', 'n-1001']);
-  });
-
-  test('"Replay all" announces and holds back a stored letter that could overtake a redelivery', async () => {
-    await add('paid', {}, null);
-    await add('refunded');
-    await add('other', { consumer: 'shipping' });
-
-    const { text, confirm } = await preview(replayAll);
-
-    expect(text).toContain('1 stored dead letter with a key will be held back');
-    expect(await follow(await confirm())).toContain('2 messages will be replayed, and 1 held back. Redeliver');
-    expect(textOf((await confirm()).text)).toContain('would now replay messages that the preview held back');
-    expect(await queued()).toEqual(['other']);
-  });
-
-  test('the next step of a large selection keeps holding back', async () => {
-    await add('paid', { consumer: 'a&b=c' }, null);
-    await add('refunded', { consumer: 'a&b=c' });
-    await addMany(1001);
-
-    const first = await (await preview(replayAll)).confirm();
-    const rest = await preview(queryOf(first.headers.get('location')!));
-
-    expect(rest.text).toMatch(/ 2 remaining.*1 stored dead letter with a key will stay held back/);
-    expect(await follow(await rest.confirm())).toContain('2 messages will be replayed, and 1 held back.');
-    expect(await queued()).toHaveLength(1001);
-    expect(await queued()).not.toContain('refunded');
-  });
-
-  test('a preview counts the older letters of its keys that it leaves out', async () => {
-    await add('placed', { name: 'order.placed' });
-    await add('paid');
-    await add('shipped', { name: 'order.shipped' });
-
-    expect(await read({ ...replayAll, name: 'order.paid' })).toContain('leaves out 1 older dead letter of its keys');
-    expect(await read({ ...replayAll, name: 'order.placed' })).not.toContain('leaves out');
-    expect(await read({ ...discardAll, name: 'order.paid' })).not.toContain('leaves out');
   });
 
   if (driver === 'sqlite') {

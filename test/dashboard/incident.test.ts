@@ -71,9 +71,12 @@ forEachDriver(driver => {
   });
 
   describe('a group', () => {
-    test('is opened, and replayed without the other errors, after a warning of what it overtakes', async () => {
+    test('is opened, and replayed without the other errors', async () => {
       await add({ id: 'older', key: 'k', error: 'Error: timeout' });
-      await add({ id: 'a', key: 'k', error: 'Error: no tariff 1' }, { id: 'b', error: 'Error: no tariff 2' });
+      await add(
+        { id: 'a', key: 'k', holds: true, error: 'Error: no tariff 1' },
+        { id: 'b', error: 'Error: no tariff 2' },
+      );
       const page = await visitor.get(groups);
 
       const members = await read(linksIn(page, 'Error: no tariff …')[0]!);
@@ -82,7 +85,7 @@ forEachDriver(driver => {
       const result = await visitor.post(address, confirmationIn(preview));
 
       expect(members.match(/\S+(?= · for )/g)).toEqual(['b', 'a']);
-      expect(textOf(preview.text)).toMatch(/Replay 2 dead letters\?.*Error Error: no tariff ….*leaves out 1 older/);
+      expect(textOf(preview.text)).toMatch(/Replay 2 dead letters\?.*Error Error: no tariff …/);
       expect(await stored('queued')).toEqual(['a', 'b']);
       expect(await follow(result)).toMatch(/Replays : 2 queued.*2 queued for replay.*Error: timeout/);
     });
@@ -208,16 +211,6 @@ forEachDriver(driver => {
     expect(textOf(preview.text)).toMatch(/Discard 1 dead letter\?.*1 won’t be discarded/);
     expect(await follow(result)).toContain('Discarded: 1. Started replays that remain, and may take effect: 1.');
     expect(await stored()).toEqual(['retrying']);
-  });
-
-  test('the preview of a replay counts the letters that will run in any order', async () => {
-    const replayAll = { page: 'bulk-messages', do: 'replay-all-dead-letters' };
-    await add({ id: 'without key', ordered: false }, { id: 'without order', key: 'k', ordered: false });
-    expect(await read(replayAll)).not.toContain('oldest first');
-
-    await add({ id: 'ordered', key: 'a' });
-    expect(await read(replayAll)).toMatch(/oldest first for each key.*2 were stored without a key or without order/);
-    expect(await read({ ...replayAll, key: 'a' })).not.toContain('any order');
   });
 
   test('a discard says if a message has changed since its preview', async () => {

@@ -346,7 +346,7 @@ forEachDriver(driver => {
 
 test('in the memory store, a job is found by each line that its page displays', async () => {
   const clock = { now: () => 1e15 } as ConstructorParameters<typeof Visitor>[0]['clock'];
-  const inbox = inboxControlOf(() => Promise.reject(new Error('The memory store has no inbox.')));
+  const inbox = inboxControlOf(() => Promise.reject(new Error('The memory store has no inbox.')), clock);
   await findsDisplayedLines(
     { jobs: Object.assign(new MemoryJobs({ clock }), { inbox }) as unknown as Jobs, clock },
     60,

@@ -18,6 +18,11 @@ const measured: MeasuredJobs = {
   messageLagMs: async () => state.queues.length * 600_000,
   problems: async () => [],
   onMessaging() {},
+  async heldMessageKeys() {
+    const held = { consumer: 'billing', source: 'orders', key: 'ann@example.org', holderId: 'paid', nextId: 'shipped' };
+    const keys = [2, 3].map(n => ({ ...held, waiting: { count: n, isMore: false }, since: new Date(n * 1000) }));
+    return state.queues.length > 0 ? keys : [];
+  },
   async backlog() {
     const backlog = state.queues.map((queue): Backlog => ({ queue, due: 1, lag: 600e6 }));
     if (state.queryMs > 0) await new Promise(resolve => setTimeout(resolve, state.queryMs));
@@ -66,6 +71,21 @@ test.each([
   state.queryMs = laterMs;
 
   expect(await collect()).toMatchObject(empty);
+});
+
+test("a consumer's held keys are counted without their names, and return to zero", async () => {
+  const held = (keys: number, waiting: number, since: number) => {
+    return { 'held_messages.keys': keys, 'held_messages.waiting': waiting, 'held_messages.since': since };
+  };
+  expect(await collect()).toMatchObject(held(2, 5, 2));
+  const { resourceMetrics } = await reader.collect();
+  expect(JSON.stringify(resourceMetrics)).toContain('billing');
+  expect(JSON.stringify(resourceMetrics)).not.toContain('ann@example.org');
+
+  state.queues = [];
+  await collect();
+
+  expect(await collect()).toMatchObject(held(0, 0, 0));
 });
 
 test('the gauges return to zero after a stop, although an earlier collection ends last', async () => {

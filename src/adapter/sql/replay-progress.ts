@@ -1,8 +1,8 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { DeadLetterBatch, InboxFilter } from '../../core/contracts/messages.ts';
 import { oneOf } from './conditions.ts';
-import { isContentOf, isReceiptOfContent, storedKey, withIds } from './inbox-content.ts';
-import { contentMeets, discardWhere, errorHead, receiptConditions } from './inbox-dead-letters.ts';
+import { isContentOf, isWaiting, storedKey, withIds } from './inbox-content.ts';
+import { contentMeets, discardWhere, errorHead, ofReceipt, receiptConditions } from './inbox-dead-letters.ts';
 import { sql, type Statement } from './statement.ts';
 import type { Numeric, TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -10,13 +10,13 @@ import type { Tables } from './tables.ts';
 export type ReplayPhase = 'queued' | 'running' | 'retrying';
 
 /**
- * Counts a consumer's replays by source and phase, which is null for a processed one. It reads those that are due last,
- * because a claim and a retry both move `due_at` into the future. Only those need their receipt.
+ * Counts a consumer's replays by source and phase, which is null for a processed or waiting message. It reads those that
+ * are due last, because a claim and a retry both move `due_at` into the future.
  */
 export function replayPhases(t: Tables, consumer: string, now: Micros, limit: number) {
   const phase = sql`case
-    when r.state = 'processed' then null
-    when r.finished_at is not null then 'queued'
+    when r.state = 'processed' or ${isWaiting} then null
+    when r.finished_at is not null or (c.state = 'queued' and c.due_at <= ${now}) then 'queued'
     when ${isLeased(now)} then 'running'
     when r.failure_count > 0 or r.next_attempt_at > ${now} then 'retrying'
     when ${isClaimed(now)} then 'running'
@@ -26,8 +26,7 @@ export function replayPhases(t: Tables, consumer: string, now: Micros, limit: nu
   return sql<{ source: string; phase: ReplayPhase | null } & Record<'replays' | 'first_due' | 'last_due', Numeric>>`
     select source, phase, count(*) as replays, min(due_at) as first_due, max(due_at) as last_due
     from (
-      select source, due_at,
-        case when state = 'queued' and due_at <= ${now} then 'queued' else ${ofReceipt(t, phase)} end as phase
+      select source, due_at, ${ofReceipt(t, phase)} as phase
       from (${dueLast(t, consumer, limit)}) as c
     ) as replays
     group by source, phase
@@ -40,13 +39,6 @@ function isLeased(now: Micros): Statement {
 
 function isClaimed(now: Micros): Statement {
   return sql`(c.state = 'running' and c.due_at > ${now})`;
-}
-
-/** A scalar subquery is always one lookup, while PostgreSQL may plan a join as a scan of all receipts. */
-function ofReceipt({ inbox, syntax }: Tables, value: Statement, condition: Statement = sql`1 = 1`): Statement {
-  return sql`(
-    select ${value} from ${inbox} r ${syntax.useIndex('primary')} where ${isReceiptOfContent} and (${condition}) is true
-  )`;
 }
 
 const contentColumns = sql`message_id, consumer, source, state, due_at`;
@@ -84,6 +76,14 @@ export function startedReplays(t: Tables, filter: InboxFilter, consumer: string,
   `;
 }
 
+/** A consumer's stored messages whose replay was requested, whether or not it has started. */
+export function requestedReplays(t: Tables, filter: InboxFilter, consumer: string) {
+  return sql<TableRow<'content', 'message_id' | 'consumer'>>`
+    select message_id, consumer from (${candidatesOf(t, filter, consumer)}) as c
+    where due_at is not null and ${ofReceipt(t, sql`1`, sql`not ${isWaiting}`)} is not null
+  `;
+}
+
 function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): Statement {
   const hasKey = oneOf(sql`ordering_key`, keys?.map(storedKey));
   const from = (index: string) => sql`select ${contentColumns} from ${t.content} ${t.syntax.useIndex(index)}`;
@@ -94,12 +94,13 @@ function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): 
   // The limit cuts nothing off. With the order, it keeps PostgreSQL from reading all of the consumer's dead letters.
   return keys === undefined
     ? dueLast(t, consumer, 2 ** 31 - 1)
-    : sql`${from('durable_inbox_content_key')} where (consumer = ${consumer}) is true ${hasKey}`;
+    : sql`${from('durable_inbox_content_key')} where (consumer = ${consumer} and due_at is not null) is true ${hasKey}`;
 }
 
 /** Only the arrival, which preceded the failure, can rule out `before`. */
 function isStarted({ since: _, ...filter }: InboxFilter): Statement {
-  return sql`r.state <> 'processed' and r.finished_at is null ${receiptConditions(filter, sql`r.received_at`)}`;
+  return sql`r.state <> 'processed' and r.finished_at is null and not ${isWaiting}
+    ${receiptConditions(filter, sql`r.received_at`)}`;
 }
 
 /**
@@ -120,7 +121,7 @@ export function unstoredReplays(t: Tables, filter: InboxFilter, ids: readonly st
     select message_id, consumer, received_at, case when r.failure_count = 0 then ${errorHead} end as error,
       case when ${isReset} then 0 else 1 end as is_running
     from ${t.inbox} r ${t.syntax.useIndex('primary')}
-    where (${isStarted(filter)} and r.last_error is not null and not ${isStored(t, hasContent)}) is true
+    where (${isStarted(filter)} and not ${isStored(t, hasContent)}) is true
       ${oneOf(sql`message_id`, ids)}
   `;
 }

@@ -26,7 +26,15 @@ export function contentKeys(t: Tables, receipts: readonly ReceiptKey[]) {
 }
 
 export function contentHeads(t: Tables, receipts: readonly ReceiptKey[], length: number) {
-  const columns = columnsOf('content', ['message_id', 'consumer', 'state', 'source', 'ordering_key']);
+  const columns = columnsOf('content', [
+    'message_id',
+    'consumer',
+    'state',
+    'token',
+    'source',
+    'ordering_key',
+    'ordered',
+  ]);
 
   return sql<Selected<typeof columns> & { readonly head: string }>`
     select ${columns}, ${documentHead(length)} as head ${contentOfReceipts(t, receipts)}
@@ -46,5 +54,5 @@ export function documentFromKey(t: Tables, { positionOf }: TextFunctions, receip
 }
 
 export function readDocument(t: Tables, receipt: ReceiptKey) {
-  return sql`select ${columnsOf('content', ['state', 'source', 'ordered', 'document'])} ${contentOfReceipts(t, [receipt])}`;
+  return sql`select ${columnsOf('content', ['state', 'token', 'source', 'ordered', 'document'])} ${contentOfReceipts(t, [receipt])}`;
 }

@@ -8,6 +8,7 @@ import { discardedError } from '../sql/inbox.ts';
 import {
   countFailing,
   replayPhases,
+  requestedReplays,
   startedReplays,
   unstoredReplays,
   type StartedRow,
@@ -17,7 +18,7 @@ import { allReceipts, anyRow, partEnd, rangePart } from '../sql/search/messages.
 import type { Session } from '../sql/session.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
-import { canReadContent } from './stored-content.ts';
+import { canReadContent, keyOf } from './stored-content.ts';
 
 /** The limit of each count, as for jobs. */
 const maxCounted = 10_000;
@@ -38,7 +39,7 @@ export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
   const [listed] = await read(countListed(tables, maxCounted + 1));
   const unfinished = await unfinishedOf(deps, session, hasContent);
   const replays = [];
-  for (const consumer of hasContent ? await replayingConsumers(session) : []) {
+  for (const consumer of hasContent ? await consumersWithDueContent(session) : []) {
     replays.push(...(await progressOf(session, consumer, now)));
   }
   const areReplaysHidden = !hasContent && (await deps.dialect.mayHideRows?.(read, tables.content));
@@ -67,7 +68,7 @@ function bounded(found: Numeric): BoundedCount {
   return { count: Math.min(Number(found), maxCounted), isMore: Number(found) > maxCounted };
 }
 
-async function replayingConsumers({ tables, read }: Session): Promise<string[]> {
+export async function consumersWithDueContent({ tables, read }: Session): Promise<string[]> {
   return (await read(overdueConsumers(tables, Number.MAX_SAFE_INTEGER))).map(row => row.consumer).sort();
 }
 
@@ -80,7 +81,8 @@ async function progressOf({ tables, read }: Session, consumer: string, now: Micr
     const own = rows.filter(row => row.source === source);
     const countOf = (phase: ReplayPhase) => Number(own.find(row => row.phase === phase)?.replays ?? 0);
     const isIdle = countOf('running') === 0 && own.every(row => Number(row.last_due) <= now);
-    const idleSince = isIdle ? dateOf(Math.min(...own.map(row => Number(row.first_due)))) : null;
+    const dueTimes = own.flatMap(row => (row.phase === null ? [] : Number(row.first_due)));
+    const idleSince = isIdle ? dateOf(Math.min(...dueTimes)) : null;
     const counts = { queued: countOf('queued'), running: countOf('running'), retrying: countOf('retrying') };
 
     return { consumer, source, ...counts, isMore, idleSince };
@@ -99,13 +101,24 @@ export async function startedReplaysOf(
   const { ids, keys } = scope;
 
   let rows = ids !== undefined && keys === undefined ? await read(unstoredReplays(tables, scope, ids, hasContent)) : [];
-  for (const consumer of hasContent ? new Set(scope.consumers ?? (await replayingConsumers(session))) : []) {
+  for (const consumer of hasContent ? new Set(scope.consumers ?? (await consumersWithDueContent(session))) : []) {
     rows = rows.concat(await read(startedReplays(tables, scope, consumer, deps.clock.now(), latest)));
     // SQLite is synchronous: yield to the event loop.
     await nextTurn();
   }
 
   return rows.filter(row => mayBeMember(row, scope)).map(row => toStarted(row, scope));
+}
+
+/** The stored messages whose replay was requested or has started, by `keyOf()`. */
+export async function requestedReplaysOf(deps: StoreDeps, scope: InboxScope): Promise<Set<string>> {
+  const session = deps.bulkSearching ?? deps.session;
+  const requested = new Set<string>();
+  for (const consumer of new Set(scope.consumers ?? (await consumersWithDueContent(session)))) {
+    (await session.read(requestedReplays(session.tables, scope, consumer))).forEach(row => requested.add(keyOf(row)));
+  }
+
+  return requested;
 }
 
 function mayBeMember({ message_id: id, consumer, error }: StartedRow, { isMember }: InboxScope): boolean {

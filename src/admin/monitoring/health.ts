@@ -7,6 +7,7 @@ import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import { MessagingProblems } from '../../core/events/problems.ts';
 import { withTimeout } from '../../core/loops/waiting.ts';
 import { assess, limitsOf, type Assessment, type Limits, type OverviewOptions } from './overview.ts';
+import type { HeldMessageKey } from '../../core/contracts/messages.ts';
 import type { Problem } from './problems.ts';
 import type { QueueLag } from './queue-lag.ts';
 import type { ControlStores } from '../with-stores.ts';
@@ -44,11 +45,15 @@ export interface Health {
      */
     readonly queues: HealthCheck & { readonly behind: readonly QueueHealth[]; readonly limitKeys?: LimitKeyCounts };
     /**
-     * `degraded` for late, stopped, stuck or dead-lettered messages, and for a problem that a message consumer or
+     * `degraded` for late, stopped, held, stuck or dead-lettered messages, and for a problem that a message consumer or
      * outbox relay reports. `lagMs` is how long the first due outgoing message has waited, even if a message with the
-     * same ordering key that waits for an operator (`review`) blocks it.
+     * same ordering key that waits for an operator (`review`) blocks it. `heldKeys` is absent while none is held. It has no
+     * names, because health endpoints are public: see `inbox.heldKeys()`.
      */
-    readonly messages: HealthCheck & { readonly lagMs: number };
+    readonly messages: HealthCheck & {
+      readonly lagMs: number;
+      readonly heldKeys?: ReadonlyArray<Pick<HeldMessageKey, 'waiting' | 'since'>>;
+    };
   };
   /**
    * The codes of everything that needs attention, as the CLI and the dashboard show it; absent if nothing does. It
@@ -122,10 +127,17 @@ function rendered(assessment: Assessment, limits: Limits, now: Micros): Health {
       schema: healthy,
       executors: { ...checkOf('executors', affecting), active: executors.map(each => executorHealthOf(each, now)) },
       queues: { ...checkOf('queues', affecting), behind, ...(limitKeys && { limitKeys }) },
-      messages: { ...checkOf('messages', affecting), lagMs: messageLagMs },
+      messages: { ...checkOf('messages', affecting), lagMs: messageLagMs, ...heldMessageKeysIn(problems) },
     },
     ...codes,
   };
+}
+
+function heldMessageKeysIn(problems: readonly Problem[]): Pick<Health['checks']['messages'], 'heldKeys'> {
+  const keys = problems.flatMap(each =>
+    each.code === 'messages_held' || each.code === 'messages_stalled' ? each.keys : [],
+  );
+  return keys.length === 0 ? {} : { heldKeys: keys.map(({ waiting, since }) => ({ waiting, since })) };
 }
 
 /** The assessment has no `Problem` for these, because `executor_unhealthy` describes a registered executor. */
@@ -162,6 +174,8 @@ const summaries: Readonly<
   queue_late: ['queues', 'queues whose lag exceeds maxLag: %n'],
   queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],
   messaging_unhealthy: ['messages', 'problems that consumers or relays report: %n'],
+  messages_held: ['messages', 'dead letters hold the keys of received messages'],
+  messages_stalled: ['messages', 'no consumer runs the received messages that wait for their key'],
   messages_late: ['messages', 'outgoing messages have waited longer than maxMessageLag'],
   messages_stopped: ['messages', 'outgoing messages are in review'],
   messages_stuck: ['messages', 'received messages keep failing, or are not redelivered or replayed'],

@@ -1,13 +1,14 @@
 import type { Clock } from '../../core/basics/clock.ts';
-import type { OutboxQueries } from '../../core/contracts/messages.ts';
+import type { InboxQueries, OutboxQueries } from '../../core/contracts/messages.ts';
 import type { MessagingProblems } from '../../core/events/problems.ts';
 import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
 import { healthOf } from './health.ts';
+import { heldMessageKeys } from './overview.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
 import { backlogBeyondKeys } from '../limits/key-facts.ts';
 
 export function measuredJobsOf(
-  withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries }>,
+  withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries; readonly inbox: InboxQueries }>,
   clock: Clock,
   messaging: MessagingProblems,
   isRelaying: () => boolean,
@@ -20,6 +21,7 @@ export function measuredJobsOf(
       const { checks, problems = [] } = await withStores('telemetry', stores => healthOf(stores, clock));
       return checks.storage.status === 'down' ? ['storage_down'] : problems;
     },
+    heldMessageKeys: () => withStores('telemetry', async ({ inbox }) => (await heldMessageKeys(inbox, clock)).keys),
     onMessaging: listener => void messaging.subscribe(() => listener(messaging.isActive)),
   };
 }

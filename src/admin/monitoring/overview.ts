@@ -5,7 +5,13 @@ import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
 import type { DueKey, LaneName } from '../../core/contracts/limits.ts';
-import type { OutboxBacklog, StuckCriteria } from '../../core/contracts/messages.ts';
+import type {
+  HeldKeyFilter,
+  HeldMessageKeys,
+  InboxQueries,
+  OutboxBacklog,
+  StuckCriteria,
+} from '../../core/contracts/messages.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { Store } from '../../core/contracts/store.ts';
@@ -164,6 +170,7 @@ async function readFacts(
   // A replay that hasn't started is still listed, so an application without dead letters needs no query for them.
   const criteria = { ...stuckCriteria(limits, nowMs), withReplays: received.length > 0 };
   const stuck = (await readIfGranted('inbox', () => inbox?.stuck(criteria, maxCounted + 1))) ?? [];
+  const held = await readIfGranted('inbox', () => inbox?.heldKeys({}, criteria.overdueBefore));
 
   return {
     nowMs,
@@ -181,6 +188,7 @@ async function readFacts(
     outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
     reported: messagingProblems?.current ?? [],
     stuck,
+    held: held ?? { keys: [], isMore: false },
     deadLettered: received.filter(({ message }) => message.deadLetteredAt >= failedSince).length,
   };
 }
@@ -352,6 +360,7 @@ interface MessageFacts {
   readonly outbox: OutboxBacklog;
   /** The consumer of each stuck message. */
   readonly stuck: readonly string[];
+  readonly held: HeldMessageKeys;
   readonly deadLettered: number;
 }
 
@@ -372,13 +381,25 @@ function stuckCriteria({ maxMessageLagMs, failedSince }: MessageLimits, nowMs: n
   };
 }
 
+/** The held keys that `health()` reports with its default options. */
+export function heldMessageKeys(
+  inbox: InboxQueries,
+  clock: Clock,
+  filter: HeldKeyFilter = {},
+): Promise<HeldMessageKeys> {
+  return inbox.heldKeys(filter, stuckCriteria(limitsOf({}, clock), msOf(clock.now())).overdueBefore);
+}
+
 /** Returns the overview's message problems, most serious first. */
 function messageProblems(facts: MessageFacts, { maxMessageLagMs }: MessageLimits): Problem[] {
-  const { outbox, stuck, deadLettered } = facts;
+  const { outbox, stuck, held, deadLettered } = facts;
   const ageMs = Math.max(outbox.lagMs, outbox.oldestMs);
   const consumers = [...new Set(stuck)].sort();
+  const { holder, none } = Object.groupBy(held.keys, ({ holderId }) => (holderId === null ? 'none' : 'holder'));
   const found = [
     ...unhealthy(facts),
+    holder !== undefined && ({ code: 'messages_held', keys: holder, isMore: held.isMore } as const),
+    none !== undefined && ({ code: 'messages_stalled', keys: none, isMore: held.isMore } as const),
     ageMs > maxMessageLagMs && ({ code: 'messages_late', ageMs } as const),
     outbox.stopped > 0 && ({ code: 'messages_stopped', ...countOf(outbox.stopped) } as const),
     stuck.length > 0 && ({ code: 'messages_stuck', consumers, ...countOf(stuck.length) } as const),

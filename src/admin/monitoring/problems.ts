@@ -1,4 +1,5 @@
 import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
+import type { HeldMessageKeys } from '../../core/contracts/messages.ts';
 import type { DeadLetterGroup } from '../dead-letter-groups.ts';
 
 /** Something that needs an operator's attention. Later versions may add codes. */
@@ -45,6 +46,10 @@ type ProblemDetails =
       readonly problem: ExecutorProblem;
       readonly executors: readonly ExecutorSnapshot[];
     }
+  /** Dead letters hold these keys: later messages wait until an operator replays or discards the holder. */
+  | ({ readonly code: 'messages_held' } & HeldMessageKeys)
+  /** These keys have no holder, but no consumer of their `source` has run their messages for `maxMessageLag`. */
+  | ({ readonly code: 'messages_stalled' } & HeldMessageKeys)
   /** An outgoing message has been unsent for longer than `maxMessageLag`. */
   | { readonly code: 'messages_late'; readonly ageMs: number }
   /** Outgoing messages are in the state `review`: they aren't sent until an operator acts. */

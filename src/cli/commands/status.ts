@@ -1,14 +1,17 @@
 import { maxGrouped } from '../../core/internal-api/inbox-summary.ts';
 import type { DeadLetterGroup, Jobs, Lane, Overview, Problem } from '../../index.ts';
+import { displayedKeys, heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { maskedPattern } from '../../admin/operator/redaction/group-pattern.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
+import { listMasking } from '../output/masking.ts';
 import type { Cell } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { groupKey } from './failure-group.ts';
+import { printHeldKeys } from './held-keys.ts';
 import { hasUnfinished, inboxReport, printGroupCommands, printInboxCounts, printReplays } from './inbox-report.ts';
 import { nameOf } from './job-table.ts';
 import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
@@ -29,6 +32,7 @@ export const status: Command = {
     const failedSince = parseTime('since', values.text('since') ?? '1d', terminal.now());
     const overview = await jobs.admin.overview({ failedSince });
     const { inbox, hasTimedOut } = await inboxReport(invocation, {}, maxGroups);
+    const held = await displayedKeys(jobs, heldKeysIn(overview.problems), listMasking, maxGroups);
     const isHealthy = overview.problems.length === 0;
 
     if (invocation.isJson) {
@@ -36,6 +40,7 @@ export const status: Command = {
         status: isHealthy ? 'ok' : 'needs_you',
         ...(await jsonReport(invocation, overview, queues)),
         inbox,
+        ...(held.count > 0 && { held }),
       });
     } else {
       const problems = await Promise.all(overview.problems.map(problem => recounted(jobs, problem, failedSince)));
@@ -50,6 +55,7 @@ export const status: Command = {
         printGroupCommands(invocation, inbox);
         printReplays(invocation, inbox);
       }
+      printHeldKeys(invocation, held);
     }
     return isHealthy ? exitCodes.ok : exitCodes.problemFound;
   },
@@ -132,6 +138,12 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       const messages = formatCount(problem.count, 'received message', problem.isMore);
       const detail = `failing, not redelivered, or no consumer of its source replays it: ${problem.consumers.join(', ')}`;
       return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, '→ messages']];
+    }
+    case 'messages_held':
+    case 'messages_stalled': {
+      const keys = formatCount(problem.keys.length, 'key', problem.isMore);
+      const detail = problem.code === 'messages_held' ? 'behind a dead letter' : 'no consumer runs them';
+      return [[`The received messages of ${keys} wait`, detail, '→ messages']];
     }
     case 'messages_late':
       return [[`Outgoing messages have been unsent for ${formatDuration(problem.ageMs)}`, '', '→ messages']];

@@ -59,4 +59,6 @@ export interface DeadLetterCounts {
   readonly matched: number;
   readonly unstored: number;
   readonly unreadable: number;
+  /** Those that gave up their key, and whose replay needs `outOfOrder`. */
+  readonly released: number;
 }

@@ -1,6 +1,7 @@
 import type { JobMiddleware } from '../attempts/middleware.ts';
 import type { Backlog } from '../contracts/job-queries.ts';
 import type { JobsEvent } from '../events/events.ts';
+import type { HeldMessageKey } from '../contracts/messages.ts';
 import type { Submission } from '../job/submission.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 import { runDetached } from '../loops/async-context.ts';
@@ -23,6 +24,8 @@ export interface MeasuredJobs {
   messageLagMs(): Promise<number>;
   /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
   problems(): Promise<readonly string[]>;
+  /** The keys of `inbox.heldKeys()`. */
+  heldMessageKeys(): Promise<readonly HeldMessageKey[]>;
   /**
    * Calls `listener` when a consumer or relay starts or stops, or its problems change. `isActive`: one of them is
    * started.

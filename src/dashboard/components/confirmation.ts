@@ -32,11 +32,12 @@ interface Confirmation {
   /** Whether the action deletes data, so that the user must type any count. */
   readonly isPermanent: boolean;
   readonly fields: Readonly<Record<string, string | null | undefined>>;
+  readonly inputs?: Content;
   readonly buttons: Content;
 }
 
 /** The form below the preview of a bulk action. Its field `most` is the count that the action must not exceed. */
-export function confirmationForm({ count, isMore, isPermanent, fields, buttons, ...form }: Confirmation): Html {
+export function confirmationForm({ count, isMore, isPermanent, fields, inputs, buttons, ...form }: Confirmation): Html {
   const requiresTypedCount = isPermanent || count > typedConfirmationThreshold;
 
   return actionForm({
@@ -44,7 +45,7 @@ export function confirmationForm({ count, isMore, isPermanent, fields, buttons, 
     className: 'card stack',
     fields: { ...fields, most: isMore ? null : count, count: requiresTypedCount ? count : null, confirmed: 'yes' },
     content: html`${requiresTypedCount && field({ label: `To confirm, type the number ${count}`, input: html`<input name="typed" inputmode="numeric" autocomplete="off" required pattern="\\s*${count}\\s*" />` })}
-      <div class="row">${buttons}</div>`,
+      ${inputs} <div class="row">${buttons}</div>`,
   }); // prettier-ignore
 }
 

@@ -152,7 +152,9 @@ const storageBadges: Readonly<Record<DeadLetterKind, Content>> = {
 
 function storageBadge(message: Received): Content {
   const hasFailedAgain = !('state' in message) && message.stored?.hasFailedAgain;
-  return hasFailedAgain ? badge('failed again', 'bad') : storageBadges[kindOf(message)];
+  const storage = hasFailedAgain ? badge('failed again', 'bad') : storageBadges[kindOf(message)];
+
+  return message.stored?.holdsKey ? html`${storage} ${badge('holds its key', 'bad')}` : storage;
 }
 
 export function receiptTable(context: Context, receipts: readonly ReceiptSnapshot[]): Html {
@@ -168,7 +170,7 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
 }
 
 function isDiscardable(receipt: ReceiptSnapshot): boolean {
-  const isReplayed = receipt.stored !== undefined || waitsForDelivery(receipt);
+  const isReplayed = (receipt.stored !== undefined && !receipt.stored.isWaiting) || waitsForDelivery(receipt);
   return isDeadLetter(receipt) || (isReplayed && !isUnreadable(receipt));
 }
 
@@ -185,8 +187,8 @@ function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
     );
   }
 
-  if (waitsForDelivery(receipt)) {
-    return described(badge('waiting'), 'for a delivery');
+  if (state === 'waiting' || waitsForDelivery(receipt)) {
+    return described(badge('waiting'), state === 'waiting' ? 'for its key' : 'for a delivery');
   }
 
   const label = failureCount > 0 ? badge('failing', 'warn') : badge('unfinished');

@@ -2,11 +2,13 @@ import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import { byFinishTime } from '../../core/internal-api/message-search.ts';
 import type { OutboxFilter } from '../../index.ts';
 import { empty } from '../components/elements.ts';
+import { heldKeyTable, maxKeysShown } from '../components/held-keys.ts';
 import { messageResults } from '../components/message-results.ts';
 import { messagePager, outgoingTable } from '../components/message-tables.ts';
 import { messageTabs } from '../components/message-tabs.ts';
-import { html, type Html } from '../html.ts';
+import { html, type Content, type Html } from '../html.ts';
 import { pageIn } from '../queries/dead-messages.ts';
+import { displayedKeys } from '../../admin/operator/queries/held-keys.ts';
 import { inboxSummary } from '../../admin/operator/queries/incident.ts';
 import { keySearchNote, maskedForList } from '../../admin/operator/queries/messages.ts';
 import { maskingFor, type Context, type Page } from './page.ts';
@@ -24,7 +26,7 @@ const outgoing = {
 
 const inboxViews = { groups: groupView, received: deadLetterView, replays: replayView };
 
-type ViewName = keyof typeof outgoing | keyof typeof inboxViews | 'failing';
+type ViewName = keyof typeof outgoing | keyof typeof inboxViews | 'failing' | 'held';
 
 export const messagesPage: Page = {
   menu: 'Messages',
@@ -33,19 +35,31 @@ export const messagesPage: Page = {
     const text = context.query.get('text')?.trim() || null;
     const inbox = await inboxSummary(context.authorized.allScopes());
     const view = text === null ? await viewIn(context, inbox) : null;
+    const held =
+      (inbox !== null || view === 'held') && (await heldKeys(context, view === 'held' ? Infinity : maxKeysShown));
+    if (view === 'held') {
+      return { title: 'Messages', body: html`${messageTabs(null, inbox)} <div data-live="held">${held || noneHeld}</div>` }; // prettier-ignore
+    }
+
     const { body, ...content } = await (view === null ? searchView(context, text) : contentOf(context, view, inbox));
 
     return {
       ...content,
       title: 'Messages',
-      body: html`${messageTabs(view, inbox)} ${body}`,
-    };
+      body: html`<div class="stack banners" data-live="held">${held}</div> ${messageTabs(view, inbox)} ${body}`,
+    }; // prettier-ignore
   },
 };
 
+async function heldKeys(context: Context, limit: number): Promise<Content> {
+  const jobs = context.authorized.allScopes();
+  return heldKeyTable(context, await displayedKeys(jobs, await jobs.inbox.heldKeys(), maskingFor(context), limit));
+}
+
 async function viewIn(context: Context, inbox: InboxSummary | null): Promise<ViewName> {
   const requested = context.query.get('view') ?? '';
-  const isKnown = requested === 'failing' || isOutgoing(requested) || Object.hasOwn(inboxViews, requested);
+  const isKnown =
+    ['failing', 'held'].includes(requested) || isOutgoing(requested) || Object.hasOwn(inboxViews, requested);
   const view = isKnown ? (requested as ViewName) : await viewThatNeedsAttention(context, inbox);
 
   return view === 'groups' && context.query.get('group')?.trim() ? 'received' : view;
@@ -65,7 +79,7 @@ async function viewThatNeedsAttention({ query, authorized }: Context, inbox: Inb
   return inbox.failing.count > 0 ? 'failing' : 'stopped';
 }
 
-function contentOf(context: Context, view: ViewName, inbox: InboxSummary | null): Promise<TabContent> {
+function contentOf(context: Context, view: Exclude<ViewName, 'held'>, inbox: InboxSummary | null): Promise<TabContent> {
   if (view === 'failing') return searchView(context, null);
 
   return isOutgoing(view) ? outgoingView(context, view) : inboxViews[view](context, inbox);
@@ -120,6 +134,11 @@ const noneOutgoing: Readonly<Record<keyof typeof outgoing, Html>> = {
 const noneMatching = empty({
   title: 'No matching messages found',
   text: `Search for an ID, a key, a correlation ID or a consumer’s error. Content isn’t searched. ${keySearchNote}`,
+});
+
+const noneHeld = empty({
+  title: 'No held keys',
+  text: 'A key appears here while a dead letter holds it, so that its later messages wait.',
 });
 
 const noneFailing = empty({

@@ -2,6 +2,7 @@ import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
 import type { BoundedCount, DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
 import { empty, jobsText } from '../components/elements.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
+import { allHeldKeys, heldKeyTable, maxKeysShown } from '../components/held-keys.ts';
 import { groupFilters, patternText } from '../components/message-groups.ts';
 import { inboxTiles } from '../components/message-tabs.ts';
 import { stateTiles } from '../components/tabs.ts';
@@ -12,13 +13,14 @@ import { duration, numberText } from '../../admin/operator/format.ts';
 import { html, untrustedText, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
+import { displayedKeys, heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import { countInbox, displayedGroups, type DisplayedGroups } from '../../admin/operator/queries/incident.ts';
 import { withMaskedCauses } from '../queries/job-errors.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
-import type { Context, Page } from './page.ts';
+import { maskingFor, type Context, type Page } from './page.ts';
 
 /** The overview reports the failures of the last day. */
 const dayMs = 86_400_000;
@@ -50,11 +52,14 @@ export const overviewPage: Page = {
       ...(await alertsFor(context, overview, letters)),
       ...(inbox?.hasTimedOut ? [uncountedAlert] : inbox?.summary ? replayAlerts(inbox.summary) : []),
     ];
+    const jobs = context.authorized.allScopes();
+    const held = await displayedKeys(jobs, heldKeysIn(overview.problems), maskingFor(context), maxKeysShown);
 
     return {
       title: headingFor(alerts),
       body: html`<div class="stack">
         <div data-live="concerns">${alerts.length === 0 ? noProblems : listOf(alerts)}</div>
+        <div data-live="held">${heldKeyTable(context, held)}</div>
         ${counts !== null && stateTiles(counts)}
         <div data-live="inbox">${inbox?.summary && inboxTiles(inbox.summary)}</div>
         <div data-live="statistics">${statistics !== null && throughput(statistics, context.now)}</div>
@@ -260,6 +265,13 @@ function alertsForProblem(
           runs it.
         </span>`;
       return [alert('warn', text, linkTo({ page: 'messages', view: 'failing' }))];
+    }
+    case 'messages_held':
+    case 'messages_stalled': {
+      const { code, keys, isMore } = problem;
+      const reason = code === 'messages_held' ? 'behind a dead letter' : 'for a consumer that doesn’t run them';
+      const text = html`The received messages of ${numberText(keys.length, isMore)} ${keys.length === 1 ? 'key' : 'keys'} wait ${reason}.`; // prettier-ignore
+      return [alert('bad', text, allHeldKeys)];
     }
     case 'messages_late': {
       const text = html`An outgoing message has been unsent for ${duration(problem.ageMs)}.`;

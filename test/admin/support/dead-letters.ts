@@ -1,5 +1,5 @@
 import { beforeEach } from '@jest/globals';
-import { storedKey } from '../../../src/adapter/sql/inbox-content.ts';
+import { letterTokens, storedKey } from '../../../src/adapter/sql/inbox-content.ts';
 import { sha256 } from '../../../src/core/basics/text.ts';
 import {
   type MessageMatches,
@@ -23,6 +23,8 @@ export interface DeadLetter {
   readonly received?: number;
   /** Null: it isn't stored. @default 'stored' */
   readonly state?: InboxContent['state'] | null;
+  /** Whether a `stored` letter holds its key. @default false, as in version 1.6 */
+  readonly holds?: boolean;
   /** @default 'dead_lettered' */
   readonly receipt?: InboxMessage['state'];
   /** In seconds since the Unix epoch; null for a receipt that isn't listed. @default one after the previous one's */
@@ -58,6 +60,25 @@ export function useDeadLetters(on: TestJobs) {
       await insert('durable_inbox_message', all.map(receiptRow));
       await insert('durable_inbox_content', all.filter(({ state }) => state !== null).map(contentRow));
     },
+    /** Writes messages that wait for a key, from the second `first` on. Only the last has a `due_at`. */
+    async addWaiting(key: string, ids: readonly string[], { consumer = 'billing', first = 100 } = {}): Promise<void> {
+      const all = ids.map(id => ({ ...defaultsFor(id, ++count), id, key, consumer, state: 'queued' as const }));
+      const at = (index: number) => (first + index) * 1_000_000;
+      const open = { state: 'failed', failure_count: 0, last_error: null, finished_at: null };
+      await insert(
+        'durable_inbox_message',
+        all.map((each, index) => ({
+          ...receiptRow(each),
+          ...open,
+          received_at: at(index),
+          next_attempt_at: at(index),
+        })),
+      );
+      await insert(
+        'durable_inbox_content',
+        all.map((each, index) => ({ ...contentRow(each), due_at: index === all.length - 1 ? at(index) : null })),
+      );
+    },
     /** The ids of the content rows, or of those in one state. */
     async stored(state?: InboxContent['state']): Promise<string[]> {
       const rows = await execute('select message_id, state from durable_inbox_content');
@@ -72,7 +93,7 @@ function defaultsFor(id: string, position: number) {
   return { ...message, ...order, state: 'stored', receipt: 'dead_lettered', at: position } as const;
 }
 
-type Complete = Required<Omit<DeadLetter, 'key'>> & Pick<DeadLetter, 'key'>;
+type Complete = Required<Omit<DeadLetter, 'key' | 'holds'>> & Pick<DeadLetter, 'key' | 'holds'>;
 
 function receiptRow({ id, consumer, name, content, error, receipt, received, at }: Complete) {
   const isLeased = receipt === 'processing';
@@ -84,10 +105,13 @@ function receiptRow({ id, consumer, name, content, error, receipt, received, at 
   };
 }
 
-function contentRow({ id, consumer, content, key, ordinal, ordered, state }: Complete) {
+function contentRow({ id, consumer, content, key, ordinal, ordered, state, holds }: Complete) {
   return {
     ...{ message_id: id, consumer, ordering_key: key === undefined ? null : storedKey(key), ordinal, state },
-    ...{ due_at: state === 'queued' || state === 'running' ? 1 : null, token: state === 'running' ? 'token' : null },
+    ...{
+      due_at: state === 'queued' || state === 'running' ? 1 : null,
+      token: state === 'running' ? 'token' : holds ? letterTokens.holds : null,
+    },
     ...{ source: `shop/${consumer}`, ordered },
     document: JSON.stringify({ content, key: key ?? null }),
   };

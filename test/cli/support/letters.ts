@@ -1,4 +1,5 @@
 import { beforeEach } from '@jest/globals';
+import { letterTokens } from '../../../src/adapter/sql/inbox-content.ts';
 import { sha256 } from '../../../src/core/basics/text.ts';
 import type { TestJobs } from '../../support/builders.ts';
 
@@ -13,6 +14,8 @@ export interface Given {
   /** The state of its stored content. */
   readonly stored?: 'stored' | 'queued' | 'unreadable';
   readonly ordered?: boolean;
+  /** Whether a stored one has given up its key. @default false */
+  readonly isReleased?: boolean;
   /** Whether this database's outbox has sent it. */
   readonly isOwn?: boolean;
   readonly isFailing?: boolean;
@@ -54,10 +57,10 @@ export function useLetters(on: TestJobs) {
       ]),
     );
     await insert(
-      'durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, due_at, document)',
+      'durable_inbox_content (message_id, consumer, source, ordered, ordering_key, ordinal, state, due_at, token, document)',
       all
         .filter(({ stored }) => stored)
-        .map(({ id, consumer, key, received, stored, content, ordered = true }) => {
+        .map(({ id, consumer, key, received, stored, content, ordered = true, isReleased }) => {
           const dueAt = stored === 'queued' ? 0 : null;
           return [
             id,
@@ -68,6 +71,7 @@ export function useLetters(on: TestJobs) {
             now + received,
             stored,
             dueAt,
+            stored === 'stored' && !isReleased ? letterTokens.holds : null,
             JSON.stringify({ content, key }),
           ];
         }),

@@ -72,6 +72,33 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
   );
 
   test.each(['never', 'freshly'])(
+    `analyzed %s: heldKeys() reads no more with ${2 * large} messages of one key`,
+    async when => {
+      await withDeadLetters(database, 2 * large, 0, async (orm, jobs) => {
+        // The older half has given up the key, except for its last letter. The newer half waits.
+        for (const statement of [
+          `content set ordering_key = 'order:1', token = case when ordinal = ${large} then token end`,
+          `content set state = 'queued', due_at = case when ordinal = ${2 * large} then 1 end where ordinal > ${large}`,
+          `message set state = 'failed', failure_count = 0, last_error = null, finished_at = null where received_at > ${large}`,
+        ]) {
+          await orm.em.execute(`update durable_inbox_${statement}`);
+        }
+        if (when === 'freshly') await database.analyze(orm);
+        const costly: string[] = [];
+        await database.measure(orm, ({ statement, cost, rows = cost, plan }) => {
+          if (rows > 4500) costly.push(`${rows} in ${plan} ${statement.slice(0, 400)}`);
+        });
+
+        expect((await jobs.inbox.heldKeys()).keys).toMatchObject([
+          { holderId: `dead-${large}`, nextId: `dead-${large + 1}`, waiting: { count: 1000, isMore: true } },
+        ]);
+        expect(costly).toEqual([]);
+      });
+    },
+    timeoutMs,
+  );
+
+  test.each(['never', 'freshly'])(
     'analyzed %s: no batch of a bulk call reads all that is left',
     async when => {
       // More than a bulk call looks up by key.
@@ -199,6 +226,7 @@ async function withDeadLetters(
     });
     await insert(orm, 'durable_inbox_content', count, {
       ...{ ...key, source: `'billing'`, ordered: 'true', ordering_key: orderingKey, ordinal: 'i', state: `'stored'` },
+      token: `'holds'`,
       document: `'{"content":"${content}","key":"' || ${orderingKey} || '"}'`,
     });
     await work(orm, new Jobs({ orm, logger: new Log(), notifications: false }) as unknown as Jobs);

@@ -100,7 +100,7 @@ export function receiptsWithIds({ inbox, syntax }: Tables, ids: readonly string[
   `;
 }
 
-/** The unprocessed receipts of the stored messages with exactly this key. */
+/** The unprocessed receipts of the stored messages with exactly this key. Backwards, waiting ones can't displace their holder. */
 export function receiptsWithKey({ inbox, content, syntax }: Tables, key: string, limit: number) {
   return sql<FoundReceiptRow>`
     select ${receiptColumns}, last_error
@@ -108,7 +108,7 @@ export function receiptsWithKey({ inbox, content, syntax }: Tables, key: string,
       select message_id as stored_id, consumer as stored_consumer
       from ${content} ${syntax.useIndex('durable_inbox_content_key')}
       where ${syntax.seek('ordering_key', sql`${storedKey(key)}`)}
-      order by ordering_key, consumer, state, ordinal limit ${limit}
+      order by ordering_key desc, consumer desc, state desc, ordinal desc limit ${limit}
     ) as c
     cross join ${inbox} ${syntax.useIndex('primary')}
     where message_id = stored_id and consumer = stored_consumer and (state <> 'processed') is true

@@ -45,7 +45,7 @@ export async function findMessages(
 }
 
 export const keySearchNote =
-  'A received message is found by its key only while it is a stored dead letter or in the outbox of this database, and otherwise by its ID.';
+  'A received message is found by its key only while it is stored or in the outbox of this database, and otherwise by its ID.';
 
 /** Whether the inbox is in use: a scan of depth 1 stops at its second receipt. False if the role can't read it. */
 export async function hasReceivedMessages(jobs: DashboardJobs): Promise<boolean> {
@@ -129,7 +129,7 @@ export interface MessageReport {
   readonly message: (OutboxMessageSnapshot & ShownContent) | null;
   readonly receipts: readonly ReceiptSnapshot[];
   readonly subscribers: readonly JobSnapshot[];
-  /** What consumers with `keepDeadLetters` have stored. */
+  /** What consumers have stored. */
   readonly kept: ReadonlyArray<ShownContent & { readonly consumer: string; readonly source?: string }>;
 }
 
@@ -181,7 +181,7 @@ function maskerFor(contents: ReadonlyArray<ContentHead & { readonly redacted: Re
   };
 }
 
-/** `isReplayable` doesn't tell, because an unreadable Kafka record can be replayed. */
+/** `isReplayable` doesn't tell, because an unreadable delivery can be replayed. */
 export function isUnreadable({ id, name }: Pick<DeadLetteredMessage, 'id' | 'name'>): boolean {
   return name === 'unreadable' && id.startsWith('unreadable:');
 }
