@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { onlyReceipts } from '../../src/core/internal-api/inbox-summary.ts';
-import { type InboxFilter } from '../../src/index.ts';
+import type { InboxFilter } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useDeadLetters } from './support/dead-letters.ts';

@@ -345,7 +345,7 @@ forEachDriver(driver => {
       await addEachKind();
       const { out } = await operator.types('messages');
 
-      expect(out).toMatch(/^stored +order\.paid +order:42 +billing +yes /m);
+      expect(out).toMatch(/^stored +order\.paid +order:42 +billing +holds its key /m);
       expect(out).toMatch(/^requested .* order:7 +billing +replaying /m);
       expect(out).toMatch(/^own .* order:42 +billing +no /m);
       expect(out).toMatch(/^unreadable:.* billing +unreadable /m);
@@ -427,7 +427,7 @@ forEachDriver(driver => {
       await add({ id: 'm-a', stored: 'stored', key: 'order:42' }, { id: 'm-b', stored: 'stored', key: 'order:7' });
       const { out } = await operator.types('find', 'order:42');
 
-      expect(out).toMatch(/m-a +order\.paid +order:42 +billing +dead_lettered +yes/);
+      expect(out).toMatch(/m-a +order\.paid +order:42 +billing +dead_lettered +holds its key/);
       expect(out).not.toContain('m-b');
     });
 

@@ -12,6 +12,7 @@ import { addReceipts, insert } from './rows.ts';
 const isLarge = process.env.TEST_SUITE === 'large';
 const large = isLarge ? 100_000 : 5000;
 const all = { limit: 'all' } as const;
+const inAnyOrder = { ...all, outOfOrder: true };
 const timeoutMs = 900_000;
 const content = 'x'.repeat(500);
 
@@ -27,10 +28,10 @@ const lookups: Record<string, (jobs: Jobs, first: number) => Promise<number>> = 
   'list by ids': async ({ inbox }) => {
     return 10 * (await inbox.list({ ids: ['dead-1', 'dead-2'], consumers: ['billing'] })).messages.length;
   },
-  'replay by keys': async ({ inbox }, first) => (await inbox.replayAll(keysFrom(first), all)).affected,
+  'replay by keys': async ({ inbox }, first) => (await inbox.replayAll(keysFrom(first), inAnyOrder)).affected,
   'discard by keys': async ({ inbox }, first) => (await inbox.discard(keysFrom(first), all)).affected,
   'replay by id': async ({ inbox }, first) => {
-    return 20 * (await inbox.replayAll({ ids: [`dead-${420 + first}`] }, all)).affected;
+    return 20 * (await inbox.replayAll({ ids: [`dead-${420 + first}`] }, inAnyOrder)).affected;
   },
   search: async jobs => 2 * (await search(jobs, 'order:1', { depth: 1 })).receipts.length,
 };
@@ -77,7 +78,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
       await withDeadLetters(database, 2 * large, 0, async (orm, jobs) => {
         // The older half has given up the key, except for its last letter. The newer half waits.
         for (const statement of [
-          `content set ordering_key = 'order:1', token = case when ordinal = ${large} then token end`,
+          `content set ordering_key = 'order:1', token = case when ordinal = ${large} then 'holds' end`,
           `content set state = 'queued', due_at = case when ordinal = ${2 * large} then 1 end where ordinal > ${large}`,
           `message set state = 'failed', failure_count = 0, last_error = null, finished_at = null where received_at > ${large}`,
         ]) {
@@ -109,8 +110,8 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         if (when === 'freshly') await database.analyze(orm);
         let readings: Array<{ statement: string; cost: number }> = [];
         await database.measure(orm, ({ statement, cost, rows = cost, plan }) => {
-          // A call counts its matches, and looks for started replays among those of its keys, but not for each batch.
-          const isPerCall = /count\(\*\)|as is_running.*ordering_key in/s.test(statement);
+          // A call counts its matches, and looks for replays among those of its keys, but not for each batch.
+          const isPerCall = /count\(\*\)|source, state, due_at from.*ordering_key in/s.test(statement);
           if (!isPerCall) readings.push({ statement: `${plan} ${statement}`, cost: rows });
         });
 
@@ -120,7 +121,8 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         );
         for (const { method, filter } of calls) {
           readings = [];
-          expect(await jobs.inbox[method](filter, { limit: 10 })).toMatchObject({ affected: 10 });
+          const options = { limit: 10, ...(method === 'replayAll' && { outOfOrder: true }) };
+          expect(await jobs.inbox[method](filter, options)).toMatchObject({ affected: 10 });
           const costly = readings.filter(({ cost }) => cost > (driver === 'sqlite' ? 1500 : 4000));
           expect(costly.map(({ cost, statement }) => `${cost} in ${statement.slice(0, 500)}`)).toEqual([]);
         }
@@ -226,7 +228,6 @@ async function withDeadLetters(
     });
     await insert(orm, 'durable_inbox_content', count, {
       ...{ ...key, source: `'billing'`, ordered: 'true', ordering_key: orderingKey, ordinal: 'i', state: `'stored'` },
-      token: `'holds'`,
       document: `'{"content":"${content}","key":"' || ${orderingKey} || '"}'`,
     });
     await work(orm, new Jobs({ orm, logger: new Log(), notifications: false }) as unknown as Jobs);
