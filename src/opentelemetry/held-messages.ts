@@ -1,13 +1,12 @@
 import { context, type Meter } from '@opentelemetry/api';
 import type { HeldMessageKey, MeasuredJobs } from '../index.ts';
-import { withTimeout } from '../core/loops/waiting.ts';
 import { attributes, metricNames } from './conventions.ts';
 import { untraced } from './propagation.ts';
 
 /** Null if the query has failed, so that an outage doesn't look like freed keys. */
 export type HeldMessages = readonly HeldMessageKey[] | null;
 
-/** Returns a function that queries at most every 30 s, however often metrics are collected. */
+/** Returns a function that queries at most every 30 s, and waits at most 5 s for a busy database. */
 export function heldMessageReader(jobs: MeasuredJobs): () => Promise<HeldMessages> {
   let readAt = -Infinity;
   let latest: Promise<HeldMessages>;
@@ -15,11 +14,12 @@ export function heldMessageReader(jobs: MeasuredJobs): () => Promise<HeldMessage
   return () => {
     if (performance.now() - readAt >= 30_000) {
       readAt = performance.now();
-      latest = context.with(untraced, () =>
-        withTimeout(5000, 'Timed out.', () => jobs.heldMessageKeys()).catch(() => null),
-      );
+      latest = context.with(untraced, () => jobs.heldMessageKeys().catch(() => null));
     }
-    return latest;
+
+    const { promise: timeout, resolve } = Promise.withResolvers<null>();
+    const timer = setTimeout(resolve, 5000, null).unref();
+    return Promise.race([latest, timeout]).finally(() => clearTimeout(timer));
   };
 }
 
