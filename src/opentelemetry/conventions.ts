@@ -42,6 +42,9 @@ export const metricNames = {
   heldWaiting: 'mikro_orm_jobs.held_key.waiting',
   heldSince: 'mikro_orm_jobs.held_key.since',
   problems: 'mikro_orm_jobs.problems',
+  heldMessageKeys: 'mikro_orm_jobs.held_messages.keys',
+  heldMessagesWaiting: 'mikro_orm_jobs.held_messages.waiting',
+  heldMessagesSince: 'mikro_orm_jobs.held_messages.since',
 } as const;
 
 /**
