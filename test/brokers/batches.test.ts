@@ -270,34 +270,25 @@ for (const broker of topicServers) {
       expect(log.troubles).toEqual(troubles);
     });
 
-    test.each(['wrapper', 'replacement', 'later replacement', 'proxy', 'patch'])(
-      "batches don't bypass a %s of consume()",
+    test.each(['replacement', 'proxy', 'patch'])(
+      'a %s of consume(), which batches would bypass, is refused',
       async kind => {
         const queue = await openQueue();
-        const messages = messagesOf(10);
         let { unitOfWork }: HandlesMessages<EntityManager> = createJobs();
-        const original = unitOfWork.consume.bind(unitOfWork);
-        let count = 0;
-        const consume: typeof original = (...args) => (count++, original(...args));
+        const consume = unitOfWork.consume.bind(unitOfWork);
         const get = (target: object, name: string): unknown =>
           name === 'consume' ? consume : Reflect.get(target, name);
 
-        if (kind === 'wrapper') unitOfWork = { consume };
         if (kind === 'proxy') unitOfWork = new Proxy<typeof unitOfWork>(unitOfWork, { get });
         if (kind === 'patch') {
           const spy = jest.spyOn(Object.getPrototypeOf(unitOfWork) as typeof unitOfWork, 'consume');
-          spy.mockImplementation(consume);
           cleanups.push(() => spy.mockRestore());
         }
         if (kind === 'replacement') unitOfWork.consume = consume;
-        await queue.send(messages);
-        const starting = queue.consume(messageBatchHandler({}, write), {}, { unitOfWork });
-        if (kind === 'later replacement') unitOfWork.consume = consume;
-        await starting;
 
-        await expectEffects(messages);
-        expect(count).toBe(10);
-        expect(log.of('batch_limited')).toMatchObject([{ option: 'consume' }]);
+        await expect(queue.consume(messageBatchHandler({}, write), {}, { unitOfWork })).rejects.toMatchObject({
+          option: 'jobs',
+        });
       },
     );
 

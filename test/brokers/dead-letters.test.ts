@@ -6,7 +6,6 @@ import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, isMysql, type TestOrm } from '../support/orm.ts';
 import { Billing, bodyOf, fail, readWith, type Options } from './support/billing.ts';
 import { rawServers, type RawServer } from './support/raw-queues.ts';
-import { brokerAt } from './support/topic-clients.ts';
 
 let server: RawServer;
 let orm: TestOrm;
@@ -15,7 +14,7 @@ let billing: Billing;
 for (const broker of rawServers) {
   const isNats = broker.title === 'NATS';
 
-  describeWith(broker.program, broker.find() !== null)(`keepDeadLetters on ${broker.title}`, () => {
+  describeWith(broker.program, broker.find() !== null)(`dead letters on ${broker.title}`, () => {
     beforeAll(async () => void (server = await broker.start(broker.find()!)), 120_000);
     afterAll(() => server.stop());
 
@@ -52,7 +51,9 @@ for (const broker of rawServers) {
       test('the broker hears nothing until the message is stored, and other keys keep moving', async () => {
         await service();
         await billing.start(id => id === 'bad' && fail());
-        await withoutTable(async () => {
+        await billing.send(['first']);
+        await eventually(() => billing.ids.includes('first'));
+        await whileUnwritable(async () => {
           await billing.send(['bad']);
           await billing.log.until('message_not_handled');
           await billing.send(['good'], 'order:43');
@@ -75,7 +76,7 @@ for (const broker of rawServers) {
         const stored = await Promise.all((await billing.listed()).map(({ id }) => billing.get(id)));
         const expected = [...texts.map(text => `utf8 ${text}`), 'base64 /wA='];
         expect(stored.map(each => `${each!.version} ${each!.content}`).sort()).toEqual(expected.sort());
-        expect(await billing.replayAll()).toEqual({ matched: 7, affected: 0 });
+        expect(await billing.replayAll()).toEqual({ matched: 7, affected: 7 });
       });
 
       test('a message that reuses an id is stored by its body, and leaves the first one unchanged', async () => {
@@ -128,14 +129,13 @@ for (const broker of rawServers) {
         expect(billing.log.of('message_near_delivery_limit')).not.toEqual([]);
       });
 
-      test('redelivering a dead letter from before the option stores it', async () => {
+      test('redelivering a dead letter without content stores it', async () => {
         await service();
-        await billing.send(['paid']);
-        await billing.reject(1, { keepDeadLetters: false });
+        await billing.jobs.unitOfWork.consume(JSON.parse(bodyOf('paid')), billing.name, fail);
         expect(await billing.states()).toEqual({});
 
         await billing.send(['paid']);
-        await billing.reject(2);
+        await billing.reject(1);
         expect(await billing.states()).toEqual({ paid: 'stored' });
       });
 
@@ -145,14 +145,18 @@ for (const broker of rawServers) {
         ['a class', (message: object) => Object.assign(new (class Event {})(), message)],
         ['a symbol', (message: object) => ({ ...message, meta: { [Symbol('tenant')]: 'acme' } })],
         ['a hidden property', (message: object) => Object.defineProperty(message, 'tenant', { value: 'acme' })],
-      ])('a message to which `read` has added %s is logged and rejected', async (_, extend) => {
+      ])('a message to which `read` has added %s is stored, and its replay has that again', async (_, extend) => {
         await service();
+        const results: object[] = [];
+        const read = (delivery: never) => (results.unshift(extend(readWith(() => ({}))(delivery))), results[0]);
         await billing.send(['paid']);
-        await billing.reject(1, { read: (delivery: never) => extend(readWith(() => ({}))(delivery)) });
+        await billing.reject(1, { read });
+        await billing.replayAll();
+        await billing.start(undefined, { read });
 
-        expect(billing.log.of('dead_letter_not_kept')).toMatchObject([{ level: 'error', messageId: 'paid' }]);
-        expect(await billing.states()).toEqual({});
-        expect(await billing.replay('paid')).toBe('waits_for_delivery');
+        await billing.untilNoContent();
+        expect(billing.handled).toHaveLength(1);
+        expect(billing.handled[0]).toBe(results[0]);
       });
 
       test('`read` may return a created message, and a handler that changes its message stores it unchanged', async () => {
@@ -178,46 +182,42 @@ for (const broker of rawServers) {
         await billing.untilRejected(1);
         await billing.stop();
         await billing.replayAll();
-        await billing.start();
+        await billing.start(undefined, { read });
 
         await billing.untilNoContent();
         expect(billing.handled).toMatchObject([{ data: { amount: 25 } }]);
       });
 
-      test("a redelivery brings the current `read`, and keeps its key's order", async () => {
+      test('a dead letter keeps its place in its key when it is redelivered', async () => {
         await service();
         await billing.send(['placed', 'paid']);
-        await billing.reject(2, { read: readWith(() => ({ tenant: 'wrong' })) });
+        await billing.reject(2);
         await billing.send(['paid', 'placed']);
-        await billing.reject(4, { read: readWith(() => ({ tenant: 'acme' })) });
+        await billing.reject(4);
         await billing.replayAll();
         await billing.start();
 
         await billing.untilNoContent();
-        expect(billing.handled).toMatchObject(['placed', 'paid'].map(id => ({ id, tenant: 'acme' })));
+        expect(billing.ids).toEqual(['placed', 'paid']);
       });
 
-      test('a message above the limit is logged and rejected, and one below it is stored', async () => {
+      test('a message above the limit is logged and stays with the broker, and one below it is stored', async () => {
         await service();
         const limit = (isMysql(driver) ? 4 : 32) * 2 ** 20;
         const sizes: Record<string, number> = { below: 3 * 2 ** 20, above: limit / 2 };
+        const read = readWith(id => ({ content: (id === 'above' ? 'é' : '?').repeat(sizes[id]!) }));
         await billing.send(['below', 'above']);
-        await billing.reject(2, {
-          read: readWith(id => ({ content: (id === 'above' ? 'é' : '?').repeat(sizes[id]!) })),
-        });
+        await billing.start(fail, { read });
 
-        expect(billing.log.of('dead_letter_not_kept')).toMatchObject([{ messageId: 'above' }]);
+        expect(await billing.log.until('dead_letter_not_kept')).toMatchObject({ level: 'error', messageId: 'above' });
+        await billing.stop();
+        expect(billing.log.of('message_rejected')).toMatchObject([{ messageId: 'below' }]);
         expect((await billing.get('below'))!.content).toHaveLength(sizes.below!);
       });
 
-      test('without the table, only a consumer with the option is refused', async () => {
+      test('without the table, a consumer is refused', async () => {
         await service();
-        await withoutTable(async () => {
-          await expect(billing.start()).rejects.toThrow('not found: durable_inbox_content');
-
-          await billing.send(['paid']);
-          await billing.reject(1, { keepDeadLetters: undefined });
-        });
+        await withoutTable(() => expect(billing.start()).rejects.toThrow('not found: durable_inbox_content'));
       });
     });
 
@@ -226,13 +226,10 @@ for (const broker of rawServers) {
       afterEach(() => billing.stop());
       afterAll(() => dropOrm(orm));
 
-      test('the option must be a boolean, and needs the library’s own unit of work', async () => {
+      test('`keepDeadLetters` is refused', async () => {
         await service();
-        const wrapper = { unitOfWork: { consume: billing.jobs.unitOfWork.consume.bind(billing.jobs.unitOfWork) } };
-        const source = { ...billing.queue.source, keepDeadLetters: true };
 
-        await expect(billing.start(fail, { keepDeadLetters: 'true' })).rejects.toThrow(/`keepDeadLetters`.*boolean/);
-        await expect(brokerAt(server.url).consume(wrapper, source as never, fail)).rejects.toThrow(/own `unitOfWork`/);
+        await expect(billing.start(fail, { keepDeadLetters: true })).rejects.toThrow('`keepDeadLetters`');
       });
 
       test.each([
@@ -242,7 +239,7 @@ for (const broker of rawServers) {
         await service();
         await billing.queue.send(Buffer.from(bodyOf('latin1', 'Köln'), 'latin1'));
         await billing.queue.send(bodyOf('utf8', 'K\ufffdln'));
-        await billing.start(() => {}, { read, keepDeadLetters: false });
+        await billing.start(() => {}, { read });
 
         await billing.untilRejected(1);
         await eventually(() => billing.ids.length === 1);
@@ -274,6 +271,12 @@ for (const broker of rawServers) {
 
 async function service(options?: Options, deliveries?: number): Promise<void> {
   billing = await new Billing(server, orm, options).declare(deliveries);
+}
+
+/** The check for a held key still works, because it reads no document. */
+async function whileUnwritable(work: () => Promise<void>): Promise<void> {
+  await billing.sql('alter table durable_inbox_content rename column document to moved');
+  await work().finally(() => billing.sql('alter table durable_inbox_content rename column moved to document'));
 }
 
 async function withoutTable(work: () => Promise<void>): Promise<void> {

@@ -38,7 +38,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     orm = await createOrm('postgresql', jobEntities, { port: proxy.port });
   });
   beforeEach(async () => {
-    await orm.em.fork().execute('delete from durable_inbox_message');
+    await orm.em.fork().execute('delete from durable_inbox_message; delete from durable_inbox_content');
     admin = await connect({ servers: server.url, reconnectTimeWait: 100, maxReconnectAttempts: -1 });
     manager = await jetstreamManager(admin);
     await manager.streams.delete('events').catch(() => {});
@@ -98,6 +98,8 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     } finally {
       await child.kill();
     }
+    // Skips the 20 s after which the receiver's lease expires.
+    await orm.em.fork().execute("update durable_inbox_content set due_at = 0 where consumer = ''");
   };
   /** Makes the server redeliver what a killed process held. */
   const shortenAckWait = () => manager.consumers.update('events', 'billing', { ack_wait: nanos(1000) });
@@ -174,7 +176,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     expect([during, problems()]).toEqual([['consumer_disconnected'], []]);
   });
 
-  test("handles a killed process's messages after ack_wait, behind later ones with their key", async () => {
+  test("handles a killed process's messages after ack_wait, before later ones with their key", async () => {
     await addDurable();
     await publish(['a-1'], 'a');
     await killDuring('a-1');
@@ -182,14 +184,14 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await eventually(async () => (await durable()).num_waiting === 0);
     await publish(['a-2'], 'a');
     await consume();
-    await handledCount(1);
+    await eventually(async () => (await durable()).num_ack_pending === 2);
     await shortenAckWait();
     await handledCount(2);
 
-    expect(handled).toEqual(['a-2', 'a-1']);
+    expect(handled).toEqual(['a-1', 'a-2']);
   });
 
-  test('handles each message once alongside a competing consumer, which may overtake it', async () => {
+  test('keeps a standby waiting until its last callback has ended', async () => {
     await addDurable({ max_batch: 1 });
     let release = () => {};
     const released = new Promise<void>(resolve => (release = resolve));
@@ -200,10 +202,15 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await eventually(async () => (await durable()).num_waiting === 0);
     await consume();
     await publish(['a-2'], 'a');
-    await handledCount(1).finally(release);
+    const leaseEnd = async () =>
+      JSON.stringify(await orm.em.fork().execute('select due_at from durable_inbox_content'));
+    const before = await leaseEnd();
+    await eventually(async () => (await leaseEnd()) !== before);
+    const { num_pending: undelivered } = await durable().finally(release);
     await stopped;
+    await handledCount(2);
 
-    expect(handled).toEqual(['a-2', 'a-1']);
+    expect([undelivered, handled]).toEqual([1, ['a-1', 'a-2']]);
   });
 
   test('keeps the order among several processes with max_ack_pending 1, also if one is killed', async () => {

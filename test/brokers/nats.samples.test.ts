@@ -3,7 +3,7 @@ import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { Injectable, type Type } from '@nestjs/common';
 import { z } from 'zod';
-import { defineMessage, Jobs, PermanentError } from '../../src/index.ts';
+import { defineMessage, Jobs } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { nats } from '../../src/transports/nats/index.ts';
@@ -52,32 +52,11 @@ describeWith('nats-server', programs !== null)("the manual's NATS samples", () =
     ]);
   });
 
-  test('make NATS redeliver a dead letter that is not stored, to a running consumer', async () => {
-    await runSample(sample('docs/brokers.md', 'jetstreamManager'), { connect, jetstreamManager });
-    const jobs = new Jobs({ orm: shop.orm, logger: new Log(), notifications: false });
-    const broker = nats({ connection: { servers: server.url }, logger: new Log() });
-    const calls: string[] = [];
-    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing' }, async (_, { id }) => {
-      if (calls.push(id) === 1) throw new PermanentError('a bad deployment');
-    });
-    const sender = await connect({ servers: server.url });
-
-    try {
-      await jetstream(sender).publish('order.placed', bodyOf('m-1'));
-      await eventually(async () => (await jobs.inbox.replay('m-1', 'billing')) === 'waits_for_delivery');
-      await runSample(sample('docs/dead-messages.md', 'jetstreamManager'), { connect, jetstreamManager });
-
-      await eventually(() => calls.length === 2);
-    } finally {
-      await Promise.all([consumer.stop(), sender.close()]);
-    }
-  });
-
   test('replay a stored dead letter in code', async () => {
     await runSample(sample('docs/brokers.md', 'jetstreamManager'), { connect, jetstreamManager });
     const jobs = new Jobs({ orm: shop.orm, logger: new Log(), notifications: false });
     const broker = nats({ connection: { servers: server.url }, logger: new Log() });
-    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing', keepDeadLetters: true }, fail);
+    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing' }, fail);
     const sender = await connect({ servers: server.url });
     await jetstream(sender).publish('order.placed', bodyOf('stored'));
     await eventually(() => jobs.inbox.get('stored', 'billing')).finally(() =>

@@ -120,6 +120,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
   }, 90_000);
   beforeEach(async () => {
     await sql('delete from durable_inbox_message');
+    await sql('delete from durable_inbox_content');
     useJobs({ retry: { base: 10 } });
     [log, handled, consumers] = [new Log(), [], []];
   });
@@ -139,7 +140,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       const ids = keyed(150);
       await publish([...unkeyed(120, 'waits'), ...ids]);
       const flaky = failOnce(id => id.endsWith('7'));
-      await consume(id => (id.startsWith('waits') ? snooze() : flaky(id)));
+      await consume(id => (id.startsWith('waits') ? snooze() : flaky(id)), { prefetch: 20 });
       await until(() => handled.length === ids.length);
 
       expect(byKey(handled)).toEqual(byKey(ids));
@@ -201,27 +202,27 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     });
 
     test('leaves its waiting messages in order when it is killed, also to a standby', async () => {
-      await declare(type, singleActive);
+      await declare(type);
       const ids = [...keyed(400), 'last'];
       await publish(ids);
-      await holdAndKill({ prefetch: 1000 }, () => consume(undefined, { prefetch: 1000 }));
+      await holdAndKill({}, () => consume());
       await until(() => handled.length === ids.length);
 
       expect(byKey(handled)).toEqual(byKey(ids));
     });
 
     test('hands its waiting messages from standby to standby in order at graceful stops', async () => {
-      await declare(type, singleActive);
+      await declare(type);
       const ids = keyed(400);
       let received = 0;
       const key = (delivery: ConsumeMessage) => (received++, keyOf(parse(delivery).id));
-      const first = await consume(snooze, { consumer: 'first', prefetch: 1000, key });
-      const second = await consume(snooze, { consumer: 'second', prefetch: 1000, key });
-      await consume(undefined, { prefetch: 1000 });
+      const first = await consume(snooze, { consumer: 'first', key });
+      const second = await consume(snooze, { consumer: 'second', key });
       await publish(ids.slice(0, 200));
       await until(() => received === 200);
       await Promise.all([first.stop(), publish(ids.slice(200, 300))]);
       await until(() => received >= 500);
+      await consume();
       await Promise.all([second.stop(), publish(ids.slice(300))]);
       await until(() => handled.length === ids.length);
 
@@ -231,7 +232,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     test('handles each message once alongside a competing consumer', async () => {
       await declare(type);
       const flaky = failOnce(id => id.endsWith('7'));
-      await Promise.all([consume(flaky), consume(flaky)]);
+      await Promise.all([1, 2].map(() => consume(flaky, { key: () => null })));
       const ids = [...keyed(60), ...unkeyed(60, 'plain')];
       await publish([...ids, ...ids, 'last']);
       await until(() => new Set(handled).size === ids.length + 1);
@@ -277,7 +278,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await publish(['a:late']);
     await holder.get(queue);
     const cancel = jest.spyOn(Object.getPrototypeOf(holder) as typeof holder, 'cancel');
-    await consume(id => id !== 'a:0' || snooze());
+    await consume(id => id !== 'a:0' || snooze(), { prefetch: 20 });
     await publish([...keyed(19, 'a'), 'healthy']);
     await until(() => cancel.mock.calls.length > 0).finally(() => cancel.mockRestore());
 
@@ -334,6 +335,15 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await until(() => handled.length === 1100);
 
     expect(ready).toEqual([1099, 1098, 1097]);
+    expect(log.troubles).toEqual([]);
+  });
+
+  test('raises its default prefetch if waiting messages without keys stall it as a single active consumer', async () => {
+    await declare('quorum', singleActive);
+    await publish([...unkeyed(30, 'waits'), 'last']);
+    await consume(id => id === 'last' || snooze(), { key: () => null });
+    await until(() => handled.length === 1);
+
     expect(log.troubles).toEqual([]);
   });
 
@@ -407,18 +417,14 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     );
   });
 
-  test('lists a message that a quorum queue is about to discard, and lets the next one of its key pass', async () => {
+  test('lists a message that a quorum queue is about to discard, which then holds its key', async () => {
     await declare('quorum');
     await publish(['a:0', 'a:1']);
     if (!countsRequeues()) await redeliver(2, 15);
     await consume(id => id === 'a:1' || snooze(), { holdLimitMs: 30 });
-    const listed = async () => (await jobs.inbox.list()).messages.map(({ id }) => id);
-    await until(async () => handled.length === 1 && (await listed()).join() === 'a:0');
+    await until(async () => (await jobs.inbox.heldKeys()).keys.some(({ holderId }) => holderId === 'a:0'));
 
-    // If its try outlasts the hold limit, a copy of the message arrives, and is logged too.
-    const abandoned = log.of('message_order_abandoned');
-    expect(abandoned[0]).toMatchObject({ messageId: 'a:1', queue });
-    expect(abandoned.filter(({ messageId }) => messageId !== 'a:1')).toEqual([]);
+    expect(handled).toEqual([]);
     expect(log.of('message_near_delivery_limit')).toContainEqual(expect.objectContaining({ messageId: 'a:0' }));
   });
 

@@ -124,7 +124,7 @@ describeWith('rabbitmq-server', programs !== null)('queues of one name in two vi
 });
 
 async function start(url: RabbitmqOptions['url'], handle: HandleMessage<TestOrm['em']>, consumer = name) {
-  const options = { queue: name, consumer, keepDeadLetters: true };
+  const options = { queue: name, consumer };
   running.push(await rabbitmq({ url, logger: log }).consume(jobs, options, handle));
 }
 

@@ -39,8 +39,9 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       });
       const traceParent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
       await billing.send(['paid'], null, { traceparent: traceParent, tracestate: 'a=1', baggage: 'plan=pro' });
-      await billing.reject(1, { read: readWith(() => ({ tenant: Buffer.from('acme'), offset: 2n ** 60n })) });
-      await replayAll();
+      const read = readWith(() => ({ tenant: Buffer.from('acme'), offset: 2n ** 60n }));
+      await billing.reject(1, { read });
+      await replayAll({ read });
 
       const trace = { traceParent, traceState: 'a=1' };
       expect(received[1]).toMatchObject({ trace, baggage: 'plan=pro', message: { offset: 2n ** 60n } });
@@ -60,15 +61,15 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect(billing.ids).toEqual(['shipped', 'paid']);
     });
 
-    test('a replay gets fresh retries, and a new dead letter keeps its content and frees its key', async () => {
+    test('a replay gets fresh retries, and a new dead letter keeps its content and holds its key', async () => {
       await deadLetters(['placed', 'paid'], { unitOfWork: { maxFailures: 1 } });
       const tries: string[] = [];
       await billing.replayAll();
       await billing.start(id => tries.push(id) && id === 'placed' && Promise.reject(new RetryAfterError('1ms')));
 
-      await eventually(async () => billing.ids.includes('paid') && !(await billing.states()).paid);
-      expect(tries).toEqual(['placed', 'placed', 'paid']);
-      expect(await billing.listed()).toMatchObject([{ id: 'placed', failureCount: 2, stored: { isReplaying: false } }]);
+      await untilHeldBy('placed');
+      expect(tries).toEqual(['placed', 'placed']);
+      expect((await billing.listed()).find(({ id }) => id === 'placed')).toMatchObject({ failureCount: 2 });
     });
 
     test('failing replays block the later ones of their keys, but not other keys', async () => {
@@ -77,7 +78,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       for (const key of keys) await billing.send([`${key} placed`, `${key} paid`], key);
       await billing.send(['healthy', 'last'], null);
       await billing.reject(62);
-      await billing.jobs.inbox.replayAll({ consumers: [billing.name] }, { limit: 61 });
+      await billing.jobs.inbox.replayAll({ consumers: [billing.name] }, { limit: 61, outOfOrder: true });
       const failFirst = (id: string) => id.endsWith('placed') && Promise.reject(new RetryAfterError('1h'));
       const consumer = await billing.start(failFirst);
       await eventually(() => billing.ids.includes('healthy'));
@@ -166,7 +167,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect(billing.ids).toEqual(['other', 'paid', 'placed']);
     });
 
-    onServers('an earlier replay waits for a later one that another replica is running', async () => {
+    onServers('an earlier replay waits for a later one that is running', async () => {
       await deadLetters(['placed', 'paid']);
       await billing.send(['other'], 'other');
       await billing.reject(3);
@@ -175,7 +176,6 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await billing.start(id => id === 'paid' && (running.open(), release.opened));
       await running.opened;
       await billing.replayAll();
-      await billing.start();
 
       await eventually(async () => !(await billing.states()).other);
       expect(billing.ids).toEqual(['other']);
@@ -235,11 +235,14 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       await billing.replayAll();
       await update('content', 'due_at = 9000000000000000', ['placed']);
       await billing.send(['paid']);
-      await billing.start();
-
-      await billing.untilRejected(3);
+      await billing.send(['other'], 'other');
+      await billing.start(undefined, { concurrency: 1 });
+      await eventually(() => billing.ids.includes('other'));
       expect(await billing.states()).toEqual({ placed: 'queued', paid: 'queued' });
-      expect(billing.ids).toEqual([]);
+      await update('content', 'due_at = 1', ['placed']);
+
+      await billing.untilNoContent();
+      expect(billing.ids).toEqual(['other', 'placed', 'paid']);
     });
 
     test('a message that is discarded just before it would be stored leaves no content', async () => {
@@ -267,29 +270,34 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect((await billing.listed()).map(message => message.id).sort()).toEqual([id, 'untouched']);
     });
 
-    test('a replay whose retry is not due, as after a crash, does not block live messages', async () => {
+    test('a replay whose retry is not due, as after a crash, stays before the live messages of its key', async () => {
       await deadLetters(['placed']);
       await billing.replayAll();
       await update('message', "state = 'failed', finished_at = null, next_attempt_at = 9000000000000000", ['placed']);
-      await billing.start();
+      await billing.start(undefined, { concurrency: 1 });
       const isTried = 'select 1 from durable_inbox_content where consumer = ? and due_at > ?';
       await eventually(async () => (await billing.sql(isTried, [billing.name, Date.now() * 1000])).length > 0);
       await billing.send(['paid']);
+      await billing.send(['other'], 'other');
+      await eventually(() => billing.ids.includes('other'));
+      await update('message', 'next_attempt_at = 1', ['placed']);
+      await update('content', 'due_at = 1', ['placed']);
 
       await eventually(() => billing.ids.includes('paid'));
+      expect(billing.ids).toEqual(['other', 'placed', 'paid']);
     });
 
     test.each([
       ['cannot be decoded', '{"content":"","key":null,"added":"AAAA"}'],
       ['was edited', '{"content":"edited","key":null}'],
-    ])('content that %s stays a dead letter, and does not block its key', async (_, document) => {
+    ])('content that %s stays a dead letter, and holds its key', async (_, document) => {
       await deadLetters(['placed', 'paid']);
       await update('content', `document = '${document}'`, ['placed']);
       await billing.replayAll();
       await billing.start();
 
-      await eventually(async () => billing.ids.includes('paid') && !(await billing.states()).paid);
-      expect(await billing.listed()).toMatchObject([{ id: 'placed', stored: { isReplaying: false } }]);
+      await untilHeldBy('placed');
+      expect(billing.ids).toEqual([]);
     });
 
     test('three replicas replay each message once, and each key in order, although tries fail', async () => {
@@ -308,22 +316,19 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect(keys.map(stepsOf)).toEqual(keys.map(() => steps));
     });
 
-    test('a message that succeeds sends the same statements as without the option', async () => {
+    (driver === 'postgresql' ? test : () => {})('the check for a held key costs no statement', async () => {
       await service();
-      const sentWith = async (keepDeadLetters: boolean, id: string) => {
-        const consumer = await billing.start(() => {}, { keepDeadLetters });
-        if (keepDeadLetters) await eventually(() => statements.some(each => each.includes('is_next')));
+      await billing.start();
+      const sentFor = async (id: string, key: string | null) => {
         statements.length = 0;
-        await billing.send([id]);
-        await eventually(() => billing.ids.includes(id));
-        await consumer.stop();
-        return statements.splice(0).filter(text => !isPoll(text));
+        await billing.send([id], key);
+        await eventually(() => billing.ids.includes(id) && statements.includes('commit'));
+        return statements.filter(text => !isPeriodic(text));
       };
-      await sentWith(false, 'warm-up');
+      await sentFor('warm-up', 'order:42');
 
-      const without = await sentWith(false, 'a');
-      expect(without).not.toEqual([]);
-      expect(await sentWith(true, 'b')).toEqual(without);
+      const without = await sentFor('a', null);
+      expect(await sentFor('b', 'order:42')).toHaveLength(without.length);
     });
 
     (driver === 'postgresql' ? test : () => {})(
@@ -361,10 +366,15 @@ async function deadLetters(ids: readonly string[], options?: Options): Promise<v
   await billing.reject(ids.length);
 }
 
-async function replayAll(): Promise<void> {
+async function replayAll(options: object = {}): Promise<void> {
   await billing.replayAll();
-  await billing.start();
+  await billing.start(undefined, options);
   await billing.untilNoContent();
+}
+
+async function untilHeldBy(id: string): Promise<void> {
+  const held = async () => (await billing.jobs.inbox.heldKeys({ consumers: [billing.name] })).keys;
+  await eventually(async () => (await held()).some(({ holderId }) => holderId === id));
 }
 
 async function update(table: 'content' | 'message', set: string, ids: readonly string[]): Promise<void> {
@@ -376,8 +386,9 @@ async function update(table: 'content' | 'message', set: string, ids: readonly s
   }
 }
 
-function isPoll(statement: string): boolean {
-  return statement.includes('order by due_at');
+/** Polls for replays, and the receiver's lease. */
+function isPeriodic(statement: string): boolean {
+  return /order by "?due_at|^\s*update \S*durable_inbox_content/.test(statement);
 }
 
 function onReceive(receive: JobsTelemetry['receive']): Options['telemetry'] {

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { constants } from 'node:os';
 import { settlesWithin } from '../../src/core/loops/waiting.ts';
-import { jobEntities, Jobs, PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
+import { jobEntities, Jobs, PermanentError, SnoozeError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
 import { eventually } from '../faults/processes/support/wait.ts';
@@ -17,7 +17,6 @@ let orm: TestOrm;
 let jobs: Jobs;
 let queues = 0;
 let queue: string;
-let binding: Awaited<ReturnType<TopicServer['bind']>>;
 /** The names of the messages whose callbacks have returned. */
 let handled: string[];
 const cleanups: Array<() => unknown> = [];
@@ -34,7 +33,7 @@ for (const broker of topicServers) {
       queue = `queue-${++queues}`;
       handled = [];
       jobs = new Jobs({ orm, logger: new Log(), notifications: false });
-      binding = await server.bind(queue, `order.${queue}`);
+      await server.bind(queue, `order.${queue}`);
     });
     afterEach(async () => {
       for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
@@ -66,50 +65,6 @@ for (const broker of topicServers) {
       expect(await namesIn('processed')).toEqual(['slow']);
     });
 
-    describe.each([
-      ['fails', () => new RetryAfterError('1h')],
-      ['snoozes', () => new SnoozeError('1h')],
-    ])('a message that %s does not block an older one of its key', (_, errorOf) => {
-      const needCreated = (name: string) => {
-        if (name === 'paid' && !handled.includes('created')) throw errorOf();
-      };
-
-      test('that another replica returns', async () => {
-        const returnCreated = await holdElsewhere('created');
-        await replica(needCreated);
-        await send(['paid']);
-        await untilPostponed('paid');
-        await returnCreated();
-
-        await eventually(() => handled.includes('created'));
-      });
-
-      test('although both are redelivered', async () => {
-        const [returnCreated, returnPaid] = [await holdElsewhere('created'), await holdElsewhere('paid')];
-        await replica(needCreated);
-        await returnPaid();
-        await untilPostponed('paid');
-        await send(['unrelated'], 'other');
-        await eventually(() => handled.includes('unrelated'));
-        await returnCreated();
-
-        await eventually(() => handled.includes('created'));
-      });
-
-      test.each([
-        ['failed', () => new RetryAfterError('1ms')],
-        ['snoozed', () => new SnoozeError('1ms')],
-      ])('that has %s in another replica, although both are redelivered back to back', async (_, earlierError) => {
-        const [returnCreated, returnPaid] = [await holdElsewhere('created'), await holdElsewhere('paid')];
-        await jobs.unitOfWork.consume(messageOf('created'), queue, () => Promise.reject(earlierError()));
-        await returnPaid();
-        await returnCreated();
-        await replica(needCreated);
-
-        await eventually(() => handled.includes('created'));
-      });
-    });
-
     test('one consumer at a time keeps the order of replayed messages behind a failing one, across restarts', async () => {
       const names = ['created', 'paid', 'shipped'];
       const broken = await replica(() => {
@@ -118,7 +73,7 @@ for (const broker of topicServers) {
       await send(names);
       await eventually(async () => (await namesIn('dead_lettered')).length === 3);
       await broken.stop();
-      for (const name of names) await jobs.inbox.replay(idOf(name), queue);
+      for (const name of names) await jobs.inbox.replay(idOf(name), queue, { outOfOrder: true });
       await send(names, 'order', 'again');
 
       for (let restart = 0; restart < 3; restart++) {
@@ -312,11 +267,6 @@ async function replica(before: (name: string) => void) {
   return consumer;
 }
 
-async function holdElsewhere(name: string) {
-  await send([name]);
-  return binding.hold();
-}
-
 /** @param copy makes a NATS stream accept the same messages again */
 async function send(names: readonly string[], key: string | null = 'order', copy = ''): Promise<void> {
   const sender = brokerAt(server.url);
@@ -334,10 +284,6 @@ function messageOf(name: string) {
 
 function idOf(name: string): string {
   return `${queue}-${name}`;
-}
-
-function untilPostponed(name: string) {
-  return eventually(async () => (await namesIn('failed')).includes(name));
 }
 
 async function namesIn(state: string): Promise<string[]> {

@@ -71,11 +71,11 @@ export class Billing {
   }
 
   replayAll() {
-    return this.jobs.inbox.replayAll({ consumers: [this.name] }, { limit: 'all' });
+    return this.jobs.inbox.replayAll({ consumers: [this.name] }, { limit: 'all', outOfOrder: true });
   }
 
   replay(id: string) {
-    return this.jobs.inbox.replay(id, this.name);
+    return this.jobs.inbox.replay(id, this.name, { outOfOrder: true });
   }
 
   get(id: string) {

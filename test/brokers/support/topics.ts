@@ -1,7 +1,6 @@
 import { jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { connect as connectToNats, nanos } from '@nats-io/transport-node';
 import { connect } from 'amqplib';
-import { eventually } from '../../faults/processes/support/wait.ts';
 import { NatsServer } from './nats-server.ts';
 import { RabbitmqServer } from './rabbitmq-server.ts';
 
@@ -25,8 +24,6 @@ interface Binding {
   /** Consumes the messages, and returns a list that grows as they arrive. */
   collect(): Promise<ReadonlyArray<Collected>>;
   unacknowledged(): Promise<number>;
-  /** Takes the next message, as a competing consumer does. Resolves with the function that returns it. */
-  hold(): Promise<() => Promise<void>>;
 }
 
 interface Collected {
@@ -66,15 +63,6 @@ async function startRabbitmq(programs: string): Promise<TopicServer> {
           const collected: Collected[] = [];
           await consume(name, message => collected.push(message));
           return collected;
-        },
-        async hold() {
-          const holder = await connection.createChannel();
-          await eventually(() => holder.get(name));
-          return async () => {
-            await holder.close();
-            // The queue has processed the close when it answers this.
-            await channel.checkQueue(name);
-          };
         },
         // `checkQueue()` omits the messages that a consumer holds.
         async unacknowledged() {
@@ -121,14 +109,6 @@ async function startNats(programs: string): Promise<TopicServer> {
             },
           });
           return collected;
-        },
-        async hold() {
-          const consumer = await jetstream(connection).consumers.get('events', name);
-          const held = await eventually(() => consumer.next());
-          return async () => {
-            held.nak();
-            await connection.flush();
-          };
         },
         unacknowledged: () => consumers.info('events', name).then(info => info.num_pending + info.num_ack_pending),
       };
