@@ -67,16 +67,17 @@ for (const broker of rawServers) {
         expect(billing.log.of('message_rejected')).toMatchObject([{ error: { message: 'a bad deployment' } }]);
       });
 
-      test('different unreadable bodies are stored separately, and equal ones once', async () => {
+      test('unreadable deliveries are stored separately, unless nothing tells them apart', async () => {
         await service();
         const texts = ['<order/>', '{"no":"id"}', '{"no":"name"}', '{}', '', bodyOf('\0')];
         for (const body of [...texts, '<order/>', Buffer.from([255, 0])]) await billing.queue.send(body);
         await billing.reject(texts.length + 2);
 
         const stored = await Promise.all((await billing.listed()).map(({ id }) => billing.get(id)));
-        const expected = [...texts.map(text => `utf8 ${text}`), 'base64 /wA='];
+        // A NATS message has a position, from which `read` may take its id.
+        const expected = [...[...texts, ...(isNats ? ['<order/>'] : [])].map(text => `utf8 ${text}`), 'base64 /wA='];
         expect(stored.map(each => `${each!.version} ${each!.content}`).sort()).toEqual(expected.sort());
-        expect(await billing.replayAll()).toEqual({ matched: 7, affected: 7 });
+        expect(await billing.replayAll()).toEqual({ matched: expected.length, affected: expected.length });
       });
 
       test('a message that reuses an id is stored by its body, and leaves the first one unchanged', async () => {

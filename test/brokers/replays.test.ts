@@ -322,7 +322,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       const sentFor = async (id: string, key: string | null) => {
         statements.length = 0;
         await billing.send([id], key);
-        await eventually(() => billing.ids.includes(id) && statements.includes('commit'));
+        await eventually(async () => (await billing.states('message'))[id] === 'processed');
         return statements.filter(text => !isPeriodic(text));
       };
       await sentFor('warm-up', 'order:42');
@@ -386,9 +386,9 @@ async function update(table: 'content' | 'message', set: string, ids: readonly s
   }
 }
 
-/** Polls for replays, and the receiver's lease. */
+/** The test's own polls, those for replays, and the renewals of the receiver's lease. */
 function isPeriodic(statement: string): boolean {
-  return /order by "?due_at|^\s*update \S*durable_inbox_content/.test(statement);
+  return /^select message_id, state from|order by "?due_at|^\s*update \S*durable_inbox_content/.test(statement);
 }
 
 function onReceive(receive: JobsTelemetry['receive']): Options['telemetry'] {
