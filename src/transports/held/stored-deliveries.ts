@@ -39,12 +39,12 @@ export class StoredDeliveries<Delivery> {
   async updateKeys(partition: string | undefined): Promise<void> {
     const { store } = this.#parts;
     for await (const sampled of store.oldest(sampleSize, partition)) {
-      if (!hasNewKey(sampled, this.#read(sampled))) continue;
+      if (!this.#hasNewKey(sampled, this.#read(sampled))) continue;
 
       await store.prepareNewKeys();
       for await (const stored of store.oldest(2 ** 31 - 1, partition)) {
         const reading = this.#read(stored);
-        if (hasNewKey(stored, reading)) await this.#revise(stored, reading);
+        if (this.#hasNewKey(stored, reading)) await this.#revise(stored, reading);
       }
       return;
     }
@@ -60,7 +60,7 @@ export class StoredDeliveries<Delivery> {
     const reading = this.#read(stored);
     if (reading === undefined) return attempt(stored);
     // It has had its turn in another key, so it must wait for a new one.
-    if (hasNewKey(stored, reading) && (await this.#revise(stored, reading))) {
+    if (this.#hasNewKey(stored, reading) && (await this.#revise(stored, reading))) {
       return { outcome: 'busy', reply: 'requeue', retryAt: new Date() };
     }
     if (stored.isUnreadable) return this.#attemptUnreadable(stored, reading);
@@ -130,6 +130,17 @@ export class StoredDeliveries<Delivery> {
     }
   }
 
+  /** A `key` that differs at every call, such as a random one, would otherwise move the message for ever. */
+  #hasNewKey(
+    stored: StoredMessage,
+    reading: Reading<Delivery> | undefined,
+  ): reading is Reading<Delivery> & { is: 'message'; isMoved: true } {
+    if (reading?.is !== 'message' || reading.envelope.key === stored.key) return false;
+
+    const again = this.#read(stored);
+    return again?.is === 'message' && again.envelope.key === reading.envelope.key;
+  }
+
   /** Returns false if the stored message is unchanged. */
   async #revise(
     stored: StoredMessage,
@@ -142,11 +153,4 @@ export class StoredDeliveries<Delivery> {
 
     return answer === 'stored' || answer === 'moved';
   }
-}
-
-function hasNewKey<Delivery>(
-  stored: StoredMessage,
-  reading: Reading<Delivery> | undefined,
-): reading is Reading<Delivery> & { is: 'message'; hasNewKey: true } {
-  return reading?.is === 'message' && reading.envelope.key !== stored.key;
 }
