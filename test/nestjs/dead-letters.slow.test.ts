@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { EntityManager } from '@mikro-orm/core';
 import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
-import { defineMessage, Jobs, PermanentError, type Message, type MessageOf, type Unit } from '../../src/index.ts';
+import { defineMessage, Jobs, type Message, type MessageOf, type Unit } from '../../src/index.ts';
 import { ConsumeMessage, type ConsumeMessageOptions } from '../../src/nestjs/index.ts';
 import { rawServers, type RawServer } from '../brokers/support/raw-queues.ts';
 import { brokerAt } from '../brokers/support/topic-clients.ts';
@@ -39,12 +39,12 @@ function paymentsWith(options: ConsumeMessageOptions, before = () => {}) {
   }
   Injectable({ scope: Scope.REQUEST })(Payments);
   Inject(REQUEST)(Payments, undefined, 0);
-  decorate(Payments, 'paid', ConsumeMessage(orderPaid, { keepDeadLetters: true, read, ...options }));
+  decorate(Payments, 'paid', ConsumeMessage(orderPaid, { read, ...options }));
 
   return Payments;
 }
 
-describeWith(nats.program, nats.find() !== null)('`@ConsumeMessage` with `keepDeadLetters`', () => {
+describeWith(nats.program, nats.find() !== null)('the dead letters of `@ConsumeMessage`', () => {
   let server: RawServer;
   beforeAll(async () => void (server = await nats.start(nats.find()!)));
   afterAll(() => server.stop());
@@ -53,7 +53,10 @@ describeWith(nats.program, nats.find() !== null)('`@ConsumeMessage` with `keepDe
     shop.start([provider], {
       broker: brokerAt(server.url),
       logger,
-      unitOfWork: { requestContext: ({ message }, next) => tenants.run((message as TenantMessage).tenant, next) },
+      unitOfWork: {
+        maxFailures: 1,
+        requestContext: ({ message }, next) => tenants.run((message as TenantMessage).tenant, next),
+      },
     });
 
   test('a dead letter is stored, and the next deployment replays it for the tenant that `read` has added', async () => {
@@ -62,7 +65,7 @@ describeWith(nats.program, nats.find() !== null)('`@ConsumeMessage` with `keepDe
     await queue.send(JSON.stringify({ id, name, version, content }), { tenant: 'acme', 'ordering-key': 'order:42' });
     const bad = await start(
       paymentsWith(queue.source, () => {
-        throw new PermanentError('a bad deployment');
+        throw new Error('a bad deployment');
       }),
     );
     await eventually(() => queue.rejected() === 1);
@@ -90,10 +93,10 @@ describeWith(nats.program, nats.find() !== null)('`@ConsumeMessage` with `keepDe
     expect(logger.of('start_failed')).toMatchObject([refusal, refusal]); // of the executor and the consumer
   });
 
-  test('a value that is not a boolean aborts the startup', async () => {
-    const provider = paymentsWith({ stream: 'billing', durable: 'billing', keepDeadLetters: 'true' as never });
+  test('the removed option `keepDeadLetters` aborts the startup', async () => {
+    const provider = paymentsWith({ stream: 'billing', durable: 'billing', keepDeadLetters: true } as never);
 
-    await expect(start(provider)).rejects.toThrow('`keepDeadLetters`');
+    await expect(start(provider)).rejects.toThrow(/`keepDeadLetters`.*every consumer stores/);
     // Closing repeats the error of the startup.
     await shop.close().catch(() => {});
   });

@@ -206,7 +206,7 @@ describe('several methods on one queue', () => {
     ['for order.placed@1', [ConsumeMessage(placed, queue)]],
     ['without a definition', [ConsumeMessage(queue), ConsumeMessage(queue)]],
     ['`concurrency` differs between Stock.refunded', [ConsumeMessage(cancelled, { ...queue, concurrency: 2 })]],
-    ['`keepDeadLetters` differs', [ConsumeMessage(cancelled, { ...queue, keepDeadLetters: true })]],
+    ['`key` differs', [ConsumeMessage(cancelled, { ...queue, key: () => null })]],
   ])('abort the startup: %s', async (text, others) => {
     const providers = providersWith(ConsumeMessage(placed, queue), ...others);
 

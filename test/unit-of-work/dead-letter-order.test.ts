@@ -16,6 +16,8 @@ interface Letter {
   readonly position?: number;
   readonly isRedelivery?: boolean;
   readonly isOrdered?: boolean;
+  /** Whether it has failed in its turn, after all stored letters of its key. */
+  readonly isInTurn?: boolean;
   /** Stored by version 1.4.0. */
   readonly isLegacy?: boolean;
 }
@@ -121,6 +123,13 @@ describe.each(drivers)('the order of stored dead letters with %s', driver => {
       ],
     ],
     [
+      'puts a message that has had its turn last, whatever its position and times say',
+      [
+        { id: 'first', position: 9, sentAt: 9, triedAt: 9 },
+        { id: 'second', position: 1, sentAt: 1, triedAt: 1, isInTurn: true },
+      ],
+    ],
+    [
       'survives a clock that is set back',
       [
         { id: 'first', arrivedAt: 9e6, triedAt: 9e6 },
@@ -186,7 +195,9 @@ async function orderOf(letters: readonly Letter[], { atOnce = false } = {}): Pro
       arrivedAt: micros(letter.arrivedAt ?? triedAt),
     };
     const keyed = { message: messageOf(letter), key: 'a', isOrdered: letter.isOrdered ?? true };
-    return store.store({ ...keyed, source, partition, position, isRedelivery, ...times });
+    const delivery = { source, partition, position, isRedelivery, copy: { fields: {}, body: Buffer.alloc(0) } };
+    // A message near its delivery limit is stored before its turn, so only its position and times can order it.
+    return store.store({ ...keyed, ...delivery, ...times }, letter.isInTurn ? 'failed' : 'at_limit');
   };
   if (atOnce) await Promise.all(letters.map(keep));
   else for (const letter of letters) await keep(letter);

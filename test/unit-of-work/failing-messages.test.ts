@@ -22,7 +22,6 @@ import {
 } from './world.ts';
 
 type Work = (unit: Unit<Em>) => Promise<void>;
-type Consume = UnitOfWork<Em>['consume'];
 
 const succeed: Work = async () => {};
 const uncalled: Work = () => Promise.reject(new Error('called'));
@@ -46,12 +45,11 @@ forEachDriver(driver => {
   const operator = () => new Jobs<Em>({ orm: world.orm, clock: world.time }).inbox;
   const listed = async () => (await operator().list()).messages;
   const recoveries = () => world.logged.filter(({ event }) => event === 'message_recovered');
-  const brokerInbox = (unitOfWork: { consume: Consume } = world.unitOfWork) =>
+  const brokerInbox = (unitOfWork: Pick<UnitOfWork<Em>, 'consume' | 'consumeBatch'> = world.unitOfWork) =>
     new BrokerInbox<Em>(
       { unitOfWork },
       { consumer: 'billing', stopping: new AbortController().signal, concurrency: null },
     );
-  const forwarding = () => brokerInbox({ consume: (...given) => world.unitOfWork.consume(...given) });
 
   /** The callback outlasts its lease, which leaves the receipt as a crash does. */
   async function lapse(id = 'm-1'): Promise<void> {
@@ -231,11 +229,8 @@ forEachDriver(driver => {
       expect([skipped.outcome, refused.outcome]).toEqual(['refused', 'refused']);
     });
 
-    test.each([
-      ['`Jobs`', () => brokerInbox()],
-      ['a wrapper', forwarding],
-    ])('finds the inbox unavailable, and probes it through %s', async (_, create) => {
-      const inbox = create();
+    test('finds the inbox unavailable, and probes it', async () => {
+      const inbox = brokerInbox();
 
       const during = await withoutInbox(async () => [await inbox.attempt(aMessage(), uncalled), await inbox.probe()]);
 
@@ -243,18 +238,20 @@ forEachDriver(driver => {
       expect(await inbox.probe()).toBe(true);
     });
 
-    test('works through a wrapper that drops the options', async () => {
-      const inbox = brokerInbox({ consume: (message, name, work) => world.unitOfWork.consume(message, name, work) });
+    test("is refused with the application's own consume(), whose receipts may be in another database", () => {
+      const { unitOfWork } = world;
+      const consume: typeof unitOfWork.consume = (...given) => unitOfWork.consume(...given);
 
-      expect(await inbox.attempt(aMessage(), throwing(new Error('a')))).toMatchObject({ isNewFailure: true });
-      expect(await inbox.probe()).toBeNull();
-      expect(await inbox.listNearLimit(aMessage())).toBe(false);
+      for (const base of [null, unitOfWork]) {
+        const wrapper = Object.create(base, { consume: { value: consume } }) as typeof unitOfWork;
+        expect(() => brokerInbox(wrapper)).toThrow('`unitOfWork.requestContext`');
+      }
     });
   });
 
   describe('a message that its broker is about to discard', () => {
     test('is listed before its first try, and until a later delivery is processed', async () => {
-      expect(await brokerInbox().listNearLimit(aMessage())).toBe(true);
+      await brokerInbox().listNearLimit(aMessage());
       expect(await listed()).toMatchObject([{ id: 'm-1', failureCount: 0, lastError: discardedError }]);
 
       await consume(throwing(new Error('no')));
@@ -294,18 +291,6 @@ forEachDriver(driver => {
 
       expect(await listed()).toEqual([]);
       expect(await operator().replay('m-1', 'billing')).toBe('not_dead_lettered');
-    });
-
-    test('is listed by its next try if that was impossible before', async () => {
-      const [inOutage, wrapped] = [brokerInbox(), forwarding()];
-      const [first, second] = [aMessage({ id: 'a' }), aMessage({ id: 'b' })];
-      expect(await withoutInbox(() => inOutage.listNearLimit(first))).toBe(false);
-      expect(await wrapped.listNearLimit(second)).toBe(false);
-
-      await inOutage.attempt(first, throwing(new SnoozeError('5h')));
-      await wrapped.attempt(second, throwing(new SnoozeError('5h')));
-
-      expect(await listed()).toMatchObject([{ id: 'b' }, { id: 'a' }]);
     });
 
     test('is paged in one order with dead-lettered messages', async () => {

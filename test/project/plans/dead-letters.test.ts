@@ -152,24 +152,24 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
 
           const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
           const store = inbox.deadLettersOf('billing', { addresses: ['billing'], legacyAddress: 'old' });
-          const { ids } = await store.scan(20, true);
-          await store.scan(20, true);
+          const { ids } = await store.scan(20);
+          await store.scan(20);
           const claimed = await store.claim(ids);
           const keys = claimed.map(({ key }) => key!);
-          expect((await store.nextOf(keys)).ids).toEqual([]);
-          await store.announcements?.exist(0, 60_000);
+          expect(await store.nextOf(keys)).toEqual([]);
           await store.renew(ids);
           await store.requeue(ids, 0);
-          await store.abandon(ids);
+          await store.abandon(ids[0]!, { freesKey: false, isFirst: false });
           await store.delete(ids);
           const message = { id: 'new', name: 'order.placed', version: '1', content };
           await jobs.unitOfWork.consume(message, 'billing', () => Promise.reject(new PermanentError('a bug')));
           const place = { source: 'billing', partition: undefined, position: 7000, sentAt: 1, arrivedAt: 1 };
-          const stored = await store.store({ message, key: 'order:1', isOrdered: true, isRedelivery: false, ...place });
+          const delivery = { ...place, isRedelivery: false, copy: { fields: {}, body: Buffer.alloc(0) } };
+          const stored = await store.store({ message, key: 'order:1', isOrdered: true, ...delivery }, 'given_up');
 
           expect(stored).toEqual({ answer: 'stored' });
           expect(claimed.map(({ turn }) => turn)).toEqual(ids.map(() => 'next'));
-          expect((await store.nextOf(keys)).ids).toHaveLength(Math.max(ids.length, 1));
+          expect(await store.nextOf(keys)).toHaveLength(Math.max(ids.length, 1));
           expect(costly).toEqual([]);
         });
       },
