@@ -15,7 +15,7 @@ export interface Role {
   readonly hasSteps?: boolean;
   /** Whether the rolling restart of three replicas applies to it. */
   readonly hasReplicas?: boolean;
-  /** Whether its items are the deposits of `harness/accounts.ts`, which the faults during a replay need. */
+  /** Whether its items are the deposits of `harness/accounts.ts`, which the faults with held keys need. */
   readonly hasAccounts?: boolean;
   readonly name: string;
   /** False if `sample.slow.test.ts` names its cells instead. @default true */
@@ -49,8 +49,6 @@ export interface Role {
   readonly recoveryDelay?: number;
   /** How long a slow item may wait for the earlier slow items of its key, in seconds. @default 0 */
   readonly slowKeyDelay?: number;
-  /** The key that an item's transaction locks, if any. A frozen process keeps those locks. */
-  lockedKeyOf?(id: string): string | null;
   /** The documented limit of `stop()` in an outage, in seconds. @default an executor's */
   readonly stopLimit?: number;
   /** How many connections it may open outside the pool, to cancel abandoned statements. @default 0 */
@@ -119,6 +117,7 @@ export interface App {
   readonly hasExtraStep: boolean;
   /** Today's library or a released one. */
   readonly library: typeof library;
+  readonly isReleased: boolean;
   readonly jobs: Jobs;
   readonly logger: Logger;
   /** The proxy's port, and the name of the cell's queue. Only for roles with a broker. */

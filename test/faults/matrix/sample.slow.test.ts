@@ -41,15 +41,15 @@ if (drivers.includes('postgresql')) {
   }, 300_000);
 
   test('a rolling restart of three replicas cuts off no handler, and blocks or reorders no key', async () => {
-    const cells = ['replicas of (NATS with ordered jobs|RabbitMQ quorum (in order|with keys)) on postgresql'];
+    const cells = ['replicas of (NATS with ordered jobs|RabbitMQ quorum (in order|without keys)) on postgresql'];
 
     expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);
   }, 600_000);
 
-  test('a kill loses no dead letter while it is stored, and repeats or reorders no replay', async () => {
+  test('a kill loses no dead letter while it is stored, repeats or reorders no replay, and frees no held key', async () => {
     const cells = [
       '(storing dead letters of RabbitMQ quorum|replaying dead letters of NATS) on postgresql: SIGKILL$',
-      'replaying replicas of NATS on postgresql: during a replay: SIGKILL',
+      'held keys of NATS on postgresql: while keys are held: SIGKILL',
     ];
 
     expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);

@@ -2,15 +2,7 @@ import { lastRelease } from '../../../released/releases.ts';
 import { spawnNode } from '../../../support/child.ts';
 import type { Fault } from '../contracts.ts';
 import { lease, type Cell } from '../harness/cell.ts';
-import {
-  check,
-  expectAlarm,
-  expectProgress,
-  expectSign,
-  expectStop,
-  recoveryLimit,
-  stopLimit,
-} from '../harness/invariants.ts';
+import { check, expectAlarm, expectProgress, expectSign, expectStop, stopLimit } from '../harness/invariants.ts';
 import { hasCommit } from '../harness/libraries.ts';
 import { addWorkload } from '../harness/workload.ts';
 
@@ -62,8 +54,7 @@ export const faults: Fault[] = [
       await cell.pass(lease);
       await cell.instance.outlastLocks?.();
 
-      if (cell.role.lockedKeyOf) await expectProgressOfOtherKeys(cell);
-      else await expectProgress(cell, await cell.add(3));
+      await expectProgress(cell, await cell.add(3));
       await expectSign(cell, 'takeover', 2 * lease);
       frozen.resume(cell.now);
       await expectSign(cell, 'leaseLost', lease);
@@ -115,6 +106,8 @@ export const faults: Fault[] = [
     mayInterrupt: true,
     exemption: () => (hasCommit(lastRelease.commit) ? null : `this clone lacks the commit ${lastRelease.commit}`),
     run: async cell => {
+      // On NATS, a consumer of 1.6 competes with the receiver.
+      cell.mayReorder = cell.role.broker?.name === 'NATS';
       await addWorkload(cell);
       const old = await cell.spawn({ commit: lastRelease.commit });
       await cell.spawn();
@@ -144,25 +137,4 @@ function clockJump(name: string, offset: number): Fault {
   };
 
   return { name, mayInterrupt: true, run };
-}
-
-/** Items with new keys or none must finish. Those whose key a frozen transaction may hold must finish or be reported. */
-async function expectProgressOfOtherKeys(cell: Cell): Promise<void> {
-  const keyOf = (id: string) => cell.role.lockedKeyOf!(id);
-  const earlierKeys = new Set([...cell.items.keys()].map(keyOf));
-  const added = await cell.add(6);
-  const free = added.filter(id => keyOf(id) === null || !earlierKeys.has(keyOf(id)));
-  check('Progress', free.some(id => keyOf(id) !== null) ? [] : ['the test added no item with a new key']);
-
-  await expectProgress(cell, free);
-
-  let pending: string[] = [];
-  await cell.until(
-    () => `Visibility: the log doesn't say that a locked key holds up ${pending.join(', ')}`,
-    cell.role.latency + recoveryLimit,
-    async () =>
-      cell.log.some(({ event, text }) => event === 'consumer_blocked' && text.includes('locked an ordering key')) ||
-      (pending = (await cell.itemsIn('pending')).filter(id => added.includes(id))).length === 0,
-    10,
-  );
 }

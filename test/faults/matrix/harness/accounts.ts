@@ -1,19 +1,20 @@
-import type { Worker } from './worker.ts';
 import { numberOf } from './messaging.ts';
 
 export const accountCount = 8;
-/** The first items arrive before their accounts exist, so they become dead letters. */
-export const deadLetterCount = 6 * accountCount;
+/** These accounts don't exist at first, so the first deposit to each is dead-lettered and holds its key. */
+export const heldCount = accountCount / 2;
+/** The deposits that arrive before the missing accounts exist. */
+export const earlyCount = 6 * accountCount;
 
 export function accountOf(id: string): number {
   return numberOf(id) % accountCount;
 }
 
-export function isDeadLetter(id: string): boolean {
-  return numberOf(id) < deadLetterCount;
+export function isOfHeldKey(id: string): boolean {
+  return accountOf(id) < heldCount;
 }
 
-/** Only a callback that has found its account reports its start, so the start of a dead letter is a replay. */
-export function replayCount({ starts }: Worker): number {
-  return starts.filter(({ id }) => isDeadLetter(id)).length;
+/** Whether it is a dead letter, or was stored behind one before the fault. */
+export function isStoredEarly(id: string): boolean {
+  return isOfHeldKey(id) && numberOf(id) < earlyCount;
 }

@@ -134,7 +134,11 @@ export class Cell {
     const modules = { role, roleName: this.role.name, database, library: libraryAt(commit ?? null) };
     const receiver = { port: this.receiver?.proxy.port ?? 0, name: this.receiver?.name ?? '' };
     const setup = { ...modules, address: this.instance.workerAddress, receiver, now: this.now, seed, resumeFile };
-    const worker = new Worker({ ...setup, hasExtraStep }, this.instance, this.receiver);
+    const worker = new Worker(
+      { ...setup, hasExtraStep, isReleased: commit !== undefined },
+      this.instance,
+      this.receiver,
+    );
     this.workers.push(worker);
 
     await worker.ready();

@@ -113,7 +113,7 @@ export async function expectRecovery(cell: Cell, fault: Fault): Promise<void> {
 /** An alarm that never ends would hide the next one. Only messages that were given up keep `health()` degraded. */
 async function expectAllClear(cell: Cell): Promise<void> {
   const hasDeadLetters = (await cell.itemsIn('failed')).length > 0;
-  const isAboutThem = (code: string) => ['messages_stopped', 'messages_dead_lettered'].includes(code);
+  const isAboutThem = (code: string) => ['messages_stopped', 'messages_dead_lettered', 'messages_held'].includes(code);
   let checks = {};
   const isOk = async () => {
     const health = await cell.jobs.health({ timeout: '2m' });

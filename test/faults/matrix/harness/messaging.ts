@@ -5,8 +5,11 @@ import type { Cell } from './cell.ts';
 
 /** The default `maxMessageLag`, in seconds. */
 export const maxMessageLag = 300;
-/** A consumer waits for its callbacks until their lease is lost, then 30 s for the database, and then closes its connection. */
-export const consumerStopLimit = 60 + 30 + 7;
+/**
+ * A consumer waits for its callbacks until their lease is lost, then 30 s for the database. It then closes its connection, and
+ * returns its claims.
+ */
+export const consumerStopLimit = 60 + 30 + 7 + 3;
 
 export const acknowledgedCommits =
   'a message is acknowledged after its commit, so only synchronous replication keeps its effect';

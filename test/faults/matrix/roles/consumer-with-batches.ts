@@ -64,7 +64,7 @@ function withTenants(broker: QueueBroker): Role {
 }
 
 function handlerOf(app: App, options: BatchingOptions<Message>) {
-  const work = app.library.defineMessage<Content>()({ name: 'work', key: null });
+  const work = app.library.defineMessage<Content>()({ name: 'work', key: ({ key }) => key });
 
   return app.library.messageBatchHandler(work, options, ({ em, signal }, messages) => {
     const members = messages.map(({ id, payload }) => ({

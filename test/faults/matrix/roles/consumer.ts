@@ -19,6 +19,7 @@ import {
 import { role as executor } from './executor.ts';
 
 export interface Content {
+  readonly key: string | null;
   readonly flaw: Flaw | null;
   readonly seconds: number;
   readonly padding: string;
@@ -150,7 +151,12 @@ export function messageOf(cell: Cell, id: string): Message {
   const seconds = flaw === 'slow' ? slowSeconds : flaw === null ? 2 + (numberOf(id) % 3) : 0.5;
   const padding = 'x'.repeat(flaw === 'oversized' ? 999_000 : (cell.placements.get(id)?.padding ?? 0));
   // A callback holds SQLite's write lock, so there it takes no time.
-  const content: Content = { flaw, seconds: cell.database.hasSingleWriter ? 0 : seconds, padding };
+  const content: Content = {
+    key: keyOf(cell, id),
+    flaw,
+    seconds: cell.database.hasSingleWriter ? 0 : seconds,
+    padding,
+  };
 
   return { id, name: 'work', version: '1', content: JSON.stringify(content) };
 }
@@ -193,10 +199,8 @@ async function audit(cell: Cell): Promise<string[]> {
   const latestFirst = withoutSplitStarts(cell.starts)
     .sort((a, b) => a.at - b.at)
     .reverse();
-  // Only Kafka keeps the order of a key across processes.
-  const isOrdered = (cell.workers.length === 1 || cell.role.broker === kafka) && !cell.mayReorder;
   // Each message is placed at its last start, the one that was committed.
-  const committed = isOrdered ? [...new Set(latestFirst.map(({ id }) => id))].reverse() : [];
+  const committed = cell.mayReorder ? [] : [...new Set(latestFirst.map(({ id }) => id))].reverse();
 
   return [
     ...(await auditEffects(cell)),

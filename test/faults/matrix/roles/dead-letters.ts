@@ -9,10 +9,11 @@ import { role as executor } from './executor.ts';
 
 type Handle = (app: App, unit: Unit<TestOrm['em']>, message: Message) => Promise<void>;
 
+const everyLetter = { limit: 'all', outOfOrder: true } as const;
 const cause = 'a bad deployment';
 const editedDocuments = ['not JSON', 'null', '{}', '{"content":"{}","key":null,"added":"not serialized"}'];
 
-/** Consumers with `keepDeadLetters`. Every fourth good item is a healthy live message, and the others are dead letters. */
+/** Every fourth good item is a healthy live message, and the others are dead letters that give up their key. */
 export const roles = [rabbitmqQuorum, nats, kafka].flatMap(broker => [storing(broker), replaying(broker)]);
 
 /** Faults strike while messages die and are stored. Afterwards, the operator replays them all. */
@@ -38,25 +39,19 @@ function storing(broker: QueueBroker): Role {
 async function replayAll(cell: Cell): Promise<string[]> {
   const dead = [...cell.items.keys()].filter(id => !isLive(id));
   const rejected = cell.log.filter(({ event }) => event === 'message_rejected').map(({ id }) => id);
-  const violations = [
-    ...(await wronglyStored(cell, dead)),
-    ...dead.filter(id => !rejected.includes(id)).map(id => `${id} was dead-lettered without a log line`),
-  ];
-  // RabbitMQ's consumers know only the order of arrival, which is that of publishing if one process gets everything.
-  const arrived = await cell.sql<{ id: string }>(
-    'select message_id as id from durable_inbox_content where consumer = ? order by ordinal, message_id',
-    [cell.receiver!.name],
-  );
-  const oldestFirst =
-    cell.role.broker !== rabbitmqQuorum || cell.workers.length === 1 ? dead : arrived.map(({ id }) => id);
+  const violations = await wronglyStored(cell, dead);
+  for (const id of dead.filter(each => !rejected.includes(each))) {
+    const stored = await cell.jobs.inbox.get(id, cell.receiver!.name);
+    if (!stored?.isWaiting) violations.push(`${id} was dead-lettered without a log line`);
+  }
 
-  await cell.jobs.inbox.replayAll({}, { limit: 'all' });
+  await cell.jobs.inbox.replayAll({}, everyLetter);
   await cell.until("Progress: the replays don't finish", 300, async () => (await cell.itemsIn('pending')).length === 0);
 
   return [
     ...violations,
     ...(await cell.itemsIn('failed')).map(id => `${id} is still a dead letter`),
-    ...(await outOfOrder(cell, oldestFirst)),
+    ...(await outOfOrder(cell, dead)),
   ];
 }
 
@@ -67,15 +62,18 @@ function replaying(broker: QueueBroker): Role {
   return {
     ...role,
     name: `replaying dead letters of ${broker.name}`,
-    exemptions: { ...role.exemptions, 'missing migration': 'the items would be dropped with their table' },
-    lockedKeyOf: keyOf,
+    exemptions: {
+      ...role.exemptions,
+      'missing migration': 'the items would be dropped with their table',
+      'last release beside this version': 'the upgrade from 1.6 allows no replay until that version has gone',
+    },
     add: async (cell, ids, flaw) => {
       const receipts = await cell.sql<{ id: string }>('select message_id as id from durable_inbox_message');
       const dead = ids.filter(id => !isLive(id) && !receipts.some(receipt => receipt.id === id));
 
       if (flaw === 'rejected') await cell.refuse(`$row.item like 'bad-%'`);
       for (const id of dead) await store(cell, id, flaw);
-      if (dead.length > 0) await cell.jobs.inbox.replayAll({ ids: dead }, { limit: 'all' });
+      if (dead.length > 0) await cell.jobs.inbox.replayAll({ ids: dead }, everyLetter);
       await publish(cell, ids.filter(isLive), keyOf);
     },
     repair: async (cell, ids) => {
@@ -106,8 +104,6 @@ function keeping(broker: QueueBroker, handle: Handle): Role {
     hasReplicas: true,
     // Up to three of the ten slow items share a key.
     slowKeyDelay: 2 * slowSeconds,
-    // It also waits up to three seconds to return its claims.
-    stopLimit: consumer.stopLimit! + 3,
     exemptionOn: (database, fault) => {
       if (database.name !== 'sqlite' || fault.name === 'SIGSTOP' || !dependsOnDatabase(fault)) {
         return consumer.exemptionOn!(database, fault);
@@ -116,7 +112,7 @@ function keeping(broker: QueueBroker, handle: Handle): Role {
     },
     create: async app => {
       const client = await broker.connect(app);
-      const options = { keepDeadLetters: true };
+      const options = app.isReleased ? { keepDeadLetters: true } : {};
 
       return together([
         await executor.create(app),
@@ -172,17 +168,25 @@ function documentOf(cell: Cell, id: string): string {
   return JSON.stringify({ content: messageOf(cell, id).content, key: keyOf(id) });
 }
 
-/** A dead letter has failed only once it is stored, and a message is done only once its content is gone. */
+/**
+ * A dead letter has failed only once it is stored, and a message is done only once its content is gone. One that is stored
+ * behind the holder of its key counts as failed, because it waits for the operator too.
+ */
 export async function statesOf(cell: Cell, ofReceipts: Map<string, ItemState>): Promise<Map<string, ItemState>> {
-  const rows = await cell.sql<{ id: string; state: string }>(
-    'select message_id as id, state from durable_inbox_content',
+  const rows = await cell.sql<{ id: string; state: string; token: string | null; ordering_key: string | null }>(
+    'select message_id as id, state, token, ordering_key from durable_inbox_content order by ordinal',
   );
-  const contents = new Map(rows.map(({ id, state }) => [id, state]));
+  const heldKeys = new Set<string | null>();
+  const isStopped = new Map<string, boolean>();
+  for (const { id, state, token, ordering_key: key } of rows) {
+    if (key !== null && token?.startsWith('holds')) heldKeys.add(key);
+    isStopped.set(id, state === 'stored' || heldKeys.has(key));
+  }
 
   return new Map(
     [...ofReceipts].map(([id, state]) => {
-      if (contents.get(id) === 'stored' && state !== 'done') return [id, 'failed'];
-      return [id, state === 'done' && !contents.has(id) ? 'done' : 'pending'];
+      if (isStopped.get(id) && state !== 'done') return [id, 'failed'];
+      return [id, state === 'done' && !isStopped.has(id) ? 'done' : 'pending'];
     }),
   );
 }

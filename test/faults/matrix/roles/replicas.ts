@@ -24,31 +24,26 @@ interface Event {
 interface Setup {
   readonly name: string;
   readonly broker: QueueBroker;
-  /** Whether the events of an order must be applied in order. Otherwise an early one throws, and relies on its retry. */
-  readonly isOrdered?: boolean;
+  /** Whether the replicas compete. An early event then throws, and relies on its retry. */
+  readonly isKeyless?: boolean;
   readonly stagesJobs?: boolean;
   readonly hasBatches?: boolean;
-  readonly options?: object;
 }
 
 const stepsPerOrder = 3;
-const keyless = { key: () => null };
 
 /**
- * The setups of docs/brokers.md, "Several replicas", and competing consumers with default options. An item is an event
- * of an order, which needs the order's earlier events. Only `executor.stopOnSignals()` stops the process.
+ * An item is an event of an order, which needs the order's earlier events. Only `executor.stopOnSignals()` stops the process.
+ * The queues have default settings, except for the two setups that 1.6 needed for order.
  */
 export const roles = [
-  { name: 'in order', broker: rabbitmqSingleActive, isOrdered: true, options: { prefetch: 1000 } },
-  { name: 'with ordered jobs', broker: rabbitmqSingleActive, isOrdered: true, stagesJobs: true, options: { prefetch: 1000 } },
-  { name: 'with ordered jobs', broker: natsOneAtATime, isOrdered: true, stagesJobs: true },
-  ...[rabbitmqQuorum, nats].map(broker => ({ name: 'without keys', broker, options: keyless })),
-  ...[rabbitmqClassic, rabbitmqQuorum, nats].map(broker => ({ name: 'with keys', broker })),
-  ...[rabbitmqQuorum, nats].map(broker => ({ name: 'with keys and batches', broker, hasBatches: true })),
-  { name: 'in order', broker: kafka, isOrdered: true },
-  { name: 'in order with batches', broker: kafka, isOrdered: true, hasBatches: true },
-  { name: 'with ordered jobs', broker: kafka, isOrdered: true, stagesJobs: true },
-].map(replicasOf); // prettier-ignore
+  ...[rabbitmqClassic, rabbitmqQuorum, nats, kafka].map(broker => ({ name: 'in order', broker })),
+  ...[rabbitmqQuorum, nats, kafka].map(broker => ({ name: 'in order with batches', broker, hasBatches: true })),
+  ...[rabbitmqQuorum, nats, kafka].map(broker => ({ name: 'with ordered jobs', broker, stagesJobs: true })),
+  ...[rabbitmqQuorum, nats].map(broker => ({ name: 'without keys', broker, isKeyless: true })),
+  { name: 'with a single active consumer', broker: rabbitmqSingleActive },
+  { name: 'with max_ack_pending 1', broker: natsOneAtATime },
+].map(replicasOf);
 
 function replicasOf(setup: Setup): Role {
   const consumer = consumerOf(setup.broker);
@@ -85,20 +80,22 @@ function replicasOf(setup: Setup): Role {
   };
 }
 
-async function create(app: App, { broker, isOrdered, stagesJobs, hasBatches, options }: Setup): Promise<Service> {
+async function create(app: App, { broker, isKeyless, stagesJobs, hasBatches }: Setup): Promise<Service> {
   const { jobs, library } = app;
   const apply = async (em: TestOrm['em'], events: readonly Event[]) => {
     await delay(2000);
     for (const { id, order, step, failsUntil } of events) {
       if (Date.now() < failsUntil) throw new Error('a temporary failure');
       const earlier = await em.execute('select 1 from effect where tenant = ?', [order]);
-      if (earlier.length < step && !isOrdered) throw new Error('an earlier event is missing');
+      if (earlier.length < step && isKeyless) throw new Error('an earlier event is missing');
       await em.execute('insert into effect (item, attempt, tenant) values (?, ?, ?)', [id, earlier.length, order]);
     }
   };
 
-  const event = library.defineMessage<Event>()({ name: 'event', key: null });
-  const limit = { key: ({ order }: Event) => `order:${order}`, ordered: true };
+  const key = ({ order }: Event) => `order:${order}`;
+  const event = library.defineMessage<Event>()({ name: 'event', key });
+  const limit = { key, ordered: true };
+  const options = isKeyless ? { key: () => null } : {};
   const applyEvent = library.defineJob<Event>()({ name: 'apply', onInterrupt: 'requeue', limit });
   const handler = hasBatches
     ? library.messageBatchHandler(event, {}, ({ em }, batch) => apply(em as TestOrm['em'], batch.map(each => each.payload)))

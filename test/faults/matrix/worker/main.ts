@@ -44,6 +44,7 @@ let endHangs = () => {};
 const hangs = new Promise<void>(resolve => (endHangs = resolve));
 const service = await role.create({
   library,
+  isReleased: setup.isReleased,
   jobs: jobs as App['jobs'],
   logger,
   receiver: setup.receiver,

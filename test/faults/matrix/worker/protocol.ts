@@ -12,6 +12,7 @@ export interface WorkerSetup {
   readonly receiver: App['receiver'];
   readonly now: number;
   readonly hasExtraStep: boolean;
+  readonly isReleased: boolean;
   readonly seed: number;
   /** A blocked worker continues when this file appears. It holds the time. */
   readonly resumeFile: string;
