@@ -23,7 +23,6 @@ const forbiddenEvents = [
   'message_stopped',
   'message_rejected',
   'on_cancel_unreadable',
-  'replay_may_overlap',
   'replay_source_ambiguous',
   'topic_recreated',
 ];

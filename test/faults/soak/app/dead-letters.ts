@@ -11,7 +11,7 @@ const positions = [0, 1, 2];
 
 /**
  * The part of the application whose messages are dead-lettered until the operator has repaired their key. Their replays
- * and the live messages of that key all add to one balance, which only the library's key lock protects.
+ * and the live messages of that key all add to one balance, which only the order of the key protects.
  */
 export function deadLetters({ jobs, fork }: Shop, onReplay: (subject: string) => void) {
   const definition = library.defineMessage<Member>()({ name, key: ({ key }) => key });
@@ -39,7 +39,10 @@ export function deadLetters({ jobs, fork }: Shop, onReplay: (subject: string) =>
         }
       }),
 
-    /** A key waits until all its messages are stored, because a replay can order only those. */
+    /**
+     * A key waits until all its messages are stored, because a replay can order only those. A letter holds its key if a kill has
+     * struck before it was stored, and the later messages then wait behind it instead.
+     */
     replay: async () => {
       const { messages } = await jobs.inbox.list({ names: [name] }, { limit: 200 });
       const storedKeys = messages.flatMap(({ stored }) => stored?.key ?? []);
@@ -47,15 +50,16 @@ export function deadLetters({ jobs, fork }: Shop, onReplay: (subject: string) =>
 
       for (const key of new Set(storedKeys)) {
         const isComplete = storedKeys.filter(each => each === key).length === positions.length;
-        if (isComplete) await record(fork(), 'observed', ['repair', key]);
+        const isHeld = messages.some(({ stored }) => stored?.key === key && stored.holdsKey);
+        if (isComplete || isHeld) await record(fork(), 'observed', ['repair', key]);
         if (await isRepaired(fork(), key)) keys.push(key);
       }
-      if (keys.length > 0) await jobs.inbox.replayAll({ keys }, { limit: 'all', actor: 'operator' });
+      if (keys.length > 0) await jobs.inbox.replayAll({ keys }, { limit: 'all', actor: 'operator', outOfOrder: true });
     },
 
     /**
-     * Sends a live message with the key of a running replay, unless that key still has one: competing consumers could
-     * run two at once. Only one process may call it.
+     * Sends a live message with the key of a running replay, unless that key still has one, as `replayCounts()`
+     * assumes. Only one process may call it.
      */
     sendLive: async (subject: string) => {
       const member = memberOf(subject);

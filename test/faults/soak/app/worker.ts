@@ -53,10 +53,7 @@ async function main(): Promise<void> {
   const terminated = once(process, 'SIGTERM');
   const { brokerUrl } = settings;
   const onKafka = brokerUrl?.startsWith('kafka:') ? await import('./kafka.ts') : null;
-  const broker =
-    brokerUrl === null
-      ? null
-      : (onKafka?.kafkaAt(brokerUrl, logger) ?? brokerAt(brokerUrl, { logger, keepDeadLetters: true }));
+  const broker = brokerUrl === null ? null : (onKafka?.kafkaAt(brokerUrl, logger) ?? brokerAt(brokerUrl, { logger }));
   const orm = await retry(() => openOrm(settings.driver, [...jobEntities, trailSchema], { dbName: settings.dbName }));
   const jobs = new Jobs<Em>({ orm, logger });
   jobs.events.subscribe(reportAttempt);

@@ -37,7 +37,7 @@ export async function audit(em: Em, { fleet, samples, broker, isLong }: Run) {
     ...effectProblems(ledger),
     ...trailProblems(ledger, await em.execute<Trail[]>('select * from trail')),
     ...violationsIn(journal, id => rulesOf(id)),
-    ...keyOrderProblems(ledger, broker),
+    ...keyOrderProblems(ledger),
     ...sharingProblems(sharedTransactions),
     ...lostUpdates(ledger, await em.execute<Balance[]>('select * from balance')),
   ];

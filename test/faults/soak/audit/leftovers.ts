@@ -14,7 +14,6 @@ const forbiddenRows = {
   'dead letters are not replayed': unbooked('replayed'),
   'live messages have not arrived': unbooked('live'),
   'dead letters are still stored': `durable_inbox_content where consumer <> ''`,
-  'replays are still announced': `durable_inbox_content where consumer = ''`,
   'polled messages are not handled': unbooked('batched.polled'),
   'schedules are not removed': 'durable_recurring_job',
   'jobs are stored despite `keep`': `durable_job where keep = 'nothing' and state = 'succeeded' and attempt_count = 1`,

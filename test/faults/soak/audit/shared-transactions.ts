@@ -2,11 +2,7 @@ import type { Entry } from '../app/ledger.ts';
 import { memberOf } from '../app/shared-transactions.ts';
 
 const orderedKinds = ['batched.ordered', 'batched.polled'];
-/** Competing consumers of RabbitMQ keep no order, and those of NATS only that of dead letters. */
-const orderedKindsOf: Readonly<Record<string, string[]>> = {
-  nats: ['replayed'],
-  kafka: ['replayed', 'batched.relayed', 'sequenced'],
-};
+const receivedKinds = ['replayed', 'batched.relayed', 'sequenced'];
 /** Ten bursts. Of fewer, every batch may fail by chance. */
 const enoughMembers = 120;
 
@@ -26,8 +22,8 @@ export function sharingProblems(counts: ReturnType<typeof sharedTransactionCount
     .map(({ kind }) => `${kind} never shared a transaction`);
 }
 
-export function keyOrderProblems(ledger: readonly Entry[], broker: string): string[] {
-  const kinds = [...orderedKinds, ...(orderedKindsOf[broker] ?? [])];
+export function keyOrderProblems(ledger: readonly Entry[]): string[] {
+  const kinds = [...orderedKinds, ...receivedKinds];
   const nextPositions = new Map<string, number>();
 
   return ledger
