@@ -11,7 +11,6 @@ import { hasCommit, libraryAt } from '../faults/matrix/harness/libraries.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith, testIf } from '../support/describe-with.ts';
 import { createOrm, dbNameOf, drivers, dropOrm, type Driver } from '../support/orm.ts';
-import { withoutReplayNotice } from '../support/replay-notice.ts';
 import { until } from '../support/until.ts';
 
 const release = '1f7c1628';
@@ -33,12 +32,12 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
     async driver => {
       const orm = await createOrm(driver, jobEntities, { file: true });
       const logger = new Log();
-      const jobs = withoutReplayNotice(new Jobs({ orm, logger, notifications: false }));
+      const jobs = new Jobs({ orm, logger, notifications: false });
       const target = { driver, orm, jobs };
       const consume = (tenant: string, handle: (id: string) => unknown) =>
         rabbitmq({ url: `${server.url}/${tenant}`, logger }).consume(
           jobs,
-          { queue: 'billing', keepDeadLetters: true },
+          { queue: 'billing' },
           async (_, { id }) => void handle(id),
         );
       const reject = async (ids: readonly string[]) => {
@@ -47,7 +46,7 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
         await until(async () => (await jobs.inbox.get(ids.at(-1)!, 'billing')) !== null);
         await consumer.stop();
       };
-      const replayAll = () => jobs.inbox.replayAll({ consumers: ['billing'] }, { limit: 'all' });
+      const replayAll = () => jobs.inbox.replayAll({ consumers: ['billing'] }, { limit: 'all', outOfOrder: true });
 
       await send(defaultHost, ['other']);
       await rejectWithRelease(driver, dbNameOf(orm), 1, defaultHost);
