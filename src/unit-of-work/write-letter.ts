@@ -35,7 +35,8 @@ export async function writeLetter(run: Run, tables: Tables, write: LetterWrite):
   const wanted = { ...place, ordinal: place.position ?? arrivedAt, receivedAt };
   const sortIn = (isLast: boolean) => {
     const isPartition = letter.partition !== undefined;
-    return insertIntoOrder(run, tables, { row: { ...values, consumer }, letter: wanted, isPartition, now, isLast });
+    const [row, hasGivenUp] = [{ ...values, consumer }, reason === 'given_up'];
+    return insertIntoOrder(run, tables, { row, letter: wanted, isPartition, now, isLast, hasGivenUp });
   };
 
   if (known === undefined) {
