@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { reviveReceipts } from '../../src/adapter/sql/inbox.ts';
-import type { Statement } from '../../src/adapter/sql/statement.ts';
+import { sql, type Statement } from '../../src/adapter/sql/statement.ts';
 import { SchemaMissingError } from '../../src/index.ts';
 import { query, tables } from './simulation/database.ts';
 import { replay, times, unprocessed } from './simulation/scripts.ts';
@@ -65,16 +65,19 @@ describe('replays', () => {
       await replay(world, [{ defectAfterFix: 'hanging' }]);
       await world.time.sleep(200_000);
 
-      const claims = query<{ due_at: number }>({ sql: `select due_at from ${tables.content.sql}`, params: [] });
+      const claims = query(sql<{ due_at: number }>`select due_at from ${tables.content} where consumer <> ''`);
       expect(claims[0]!.due_at).toBeGreaterThan(Date.now() * 1000);
       world.replicas[0]!.crash();
     }));
 
   test('a replay goes before the waiting messages of its key, but not beside a running one', () =>
     new World().run(async world => {
-      const letters = await replay(world, [{ key: 'a' }]);
-      world.send({ key: 'a', setbacks: ['slow'], defect: 'snoozing' });
-      await world.time.sleep(20_000);
+      const letters = [world.send({ key: 'a', defect: 'rejected' })];
+      world.send({ key: 'a', setbacks: ['slow'], defect: 'snoozing', defectAfterFix: 'snoozing' });
+      await world.time.sleep(1000);
+      world.fix();
+      world.replay();
+      await world.time.sleep(19_000);
       expect(unprocessed(world, letters)).toEqual(letters);
 
       await world.time.sleep(10_000);
@@ -109,7 +112,7 @@ describe('replays', () => {
       const scansWith = async (latencyMs: number) => {
         let scans = 0;
         world.addedLatencyMs = latencyMs;
-        world.onStatement = text => void (text.includes('is_next') && scans++);
+        world.onStatement = text => void (text.includes('then ordering_key end') && scans++);
         await world.time.sleep(600_000);
         return scans;
       };

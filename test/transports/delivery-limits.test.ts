@@ -1,78 +1,76 @@
-import { describe, expect, test } from '@jest/globals';
+import { expect, test } from '@jest/globals';
 import type { Sent } from './simulation/setup.ts';
 import { World } from './simulation/world.ts';
 
-describe.each([true, false])('with `keepDeadLetters: %s`', keepDeadLetters => {
-  const expected = { isListed: 1, letters: Number(keepDeadLetters) };
+const expected = { isListed: 1, letters: 1 };
 
-  test('a message that fails on its only delivery is listed and logged', () =>
-    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
-      const sent = world.send({ setbacks: ['fail'] });
-      await world.time.sleep(5000);
+test('a message that fails on its only delivery is listed and logged', () =>
+  new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
+    const sent = world.send({ setbacks: ['fail'] });
+    await world.time.sleep(5000);
 
-      expect(keptOf(world, sent)).toEqual(expected);
-      expect(world.logged('message_near_delivery_limit')).toMatchObject([{ messageId: sent.id }]);
-    }));
+    expect(keptOf(world, sent)).toEqual(expected);
+    expect(world.logged('message_near_delivery_limit')).toMatchObject([{ messageId: sent.id }]);
+  }));
 
-  test('a message that succeeds on its last delivery is no longer listed', () =>
-    new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
-      const sent = world.send({ setbacks: ['fail'] });
-      await world.time.sleep(5000);
+test('a message that succeeds on its last delivery is no longer listed', () =>
+  new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
+    const sent = world.send({ setbacks: ['fail'] });
+    await world.time.sleep(5000);
 
-      expect(keptOf(world, sent)).toEqual({ isListed: 0, letters: 0 });
-    }));
+    expect(keptOf(world, sent)).toEqual({ isListed: 0, letters: 0 });
+  }));
 
-  test('a stop lists a last delivery that was on its way', () =>
-    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
-      await world.time.sleep(1000);
-      world.replicas[0]!.stop();
-      await world.time.sleep(1);
-      const sent = world.send();
-      await world.time.sleep(5000);
+test('a stop lists a last delivery that was on its way', () =>
+  new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
+    await world.time.sleep(1000);
+    world.replicas[0]!.stop();
+    await world.time.sleep(1);
+    const sent = world.send();
+    await world.time.sleep(5000);
 
-      expect(keptOf(world, sent)).toEqual(expected);
-    }));
+    expect(keptOf(world, sent)).toEqual(expected);
+  }));
 
-  test('a stop lists the waiting last deliveries while a handler still runs', () =>
-    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
-      world.send({ key: 'a', defect: 'hanging' });
-      const waiting = world.send({ key: 'a' });
-      await world.time.sleep(1000);
-      world.replicas[0]!.stop();
-      await world.time.sleep(1000);
+test('a stop lists the waiting last deliveries while a handler still runs', () =>
+  new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
+    world.send({ key: 'a', defect: 'hanging' });
+    const waiting = world.send({ key: 'a' });
+    await world.time.sleep(1000);
+    world.replicas[0]!.stop();
+    await world.time.sleep(1000);
 
-      expect(keptOf(world, waiting)).toEqual(expected);
-    }));
+    expect(keptOf(world, waiting)).toEqual(expected);
+  }));
 
-  test('a failed last delivery is not returned while its listing fails', () =>
-    new World({ broker: 'delaying', deliveryLimit: 1, keepDeadLetters }).run(async world => {
-      world.onStatement = text => {
-        if (text.includes('receipt.finished_at') && world.time.now < 1500) throw new Error('The disk is full.');
-      };
-      const sent = world.send({ setbacks: ['fail', 'fail'] });
-      await world.time.sleep(10_000);
+test('a failed last delivery is not returned while its listing fails', () =>
+  new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
+    world.onStatement = text => {
+      if (text.includes('receipt.finished_at') && world.time.now < 1500) throw new Error('The disk is full.');
+    };
+    const sent = world.send({ setbacks: ['fail', 'fail'] });
+    await world.time.sleep(10_000);
 
-      expect(keptOf(world, sent)).toEqual(expected);
-    }));
+    expect(keptOf(world, sent)).toEqual(expected);
+  }));
 
-  test('a stop repeats a listing that has just failed', () =>
-    new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
-      const waiting = await redeliverInOutage(world);
-      world.setDatabase('up');
-      await world.deploy();
+test('a stop repeats a listing that has just failed', () =>
+  new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
+    const waiting = await redeliverInOutage(world);
+    world.setDatabase('up');
+    await world.deploy();
 
-      expect(keptOf(world, waiting)).toEqual(expected);
-    }));
+    expect(keptOf(world, waiting)).toEqual(expected);
+  }));
 
-  test('a waiting last delivery that arrived during an outage is listed after it', () =>
-    new World({ broker: 'delaying', deliveryLimit: 2, keepDeadLetters }).run(async world => {
-      const waiting = await redeliverInOutage(world);
-      world.setDatabase('up');
-      await world.time.sleep(11_000);
+test('a waiting last delivery that arrived during an outage is listed after it', () =>
+  new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
+    const waiting = await redeliverInOutage(world);
+    world.setDatabase('up');
+    await world.time.sleep(11_000);
 
-      expect(keptOf(world, waiting)).toEqual(expected);
-    }));
-});
+    expect(keptOf(world, waiting)).toEqual(expected);
+  }));
 
 test('a stop stores an unreadable last delivery that waits for a slot', () =>
   new World({ broker: 'delaying', deliveryLimit: 1, concurrency: 1 }).run(async world => {
@@ -81,7 +79,9 @@ test('a stop stores an unreadable last delivery that waits for a slot', () =>
     await world.time.sleep(1000);
     await world.deploy();
 
-    expect(world.database.lettersOf(unreadable)).toMatchObject([{ state: 'unreadable' }]);
+    expect(world.database.lettersOf(unreadable)).toMatchObject([
+      { id: expect.stringMatching(/^unreadable:/), state: 'stored' },
+    ]);
   }));
 
 test('a last delivery that snoozes stays in the process, also without its connection', () =>
@@ -119,14 +119,16 @@ test('a failed last delivery is not returned until it is stored', () =>
     expect(keptOf(world, sent)).toEqual({ isListed: 1, letters: 1 });
   }));
 
-test('a message near its limit passes a stuck one of its key, also for its retry', () =>
+test('a message that its queue drops behind a stuck one of its key is stored, and keeps its place', () =>
   new World({ deliveryLimit: 7, holdLimitMs: 20_000 }).run(async world => {
-    world.send({ key: 'a', defect: 'snoozing' });
-    const later = world.send({ key: 'a', setbacks: ['fail'] });
-    await world.time.sleep(30_000);
+    const all = [world.send({ key: 'a', defect: 'snoozing' }), world.send({ key: 'a' })];
+    await world.until('the queue drops them', () => world.broker.unfinished());
+    expect(all.map(sent => keptOf(world, sent))).toEqual([expected, expected]);
 
-    expect(world.rules.fateOf(later).hasEffect).toBe(true);
-    expect(world.logged('message_order_abandoned')).toMatchObject([{ messageId: later.id }]);
+    all.push(world.send({ key: 'a' }));
+    world.fix();
+    await world.time.sleep(40_000);
+    expect(world.rules.effects).toEqual(all);
   }));
 
 /** Returns a message that waits for its key on its second delivery, while the database is down. */
@@ -134,8 +136,10 @@ async function redeliverInOutage(world: World): Promise<Sent> {
   world.send({ key: 'a', defect: 'snoozing' });
   const waiting = world.send({ key: 'a' });
   await world.time.sleep(1000);
-  world.setDatabase('down');
   await world.deploy();
+  // Only a replica that has the lease receives.
+  while (world.rules.fateOf(waiting).holders.size < 2) await world.time.sleep(1);
+  world.setDatabase('down');
   await world.time.sleep(10_000);
   return waiting;
 }

@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { MessagingProblems } from '../../src/core/events/problems.ts';
-import type { Message } from '../../src/core/messages/message.ts';
 import { ConsumerStatus } from '../../src/transports/held/consumer-status.ts';
 import { fetchWindowFor } from '../../src/transports/held/fetch-window.ts';
 import type { Batchable } from '../../src/transports/held/held-message.ts';
@@ -29,20 +28,9 @@ beforeEach(() => {
 });
 afterEach(() => void jest.useRealTimers());
 
-function create(
-  concurrency: number,
-  probe: () => Promise<boolean> = async () => true,
-  batchSize = 1,
-  countStarted: (messages: readonly Message[]) => Promise<number | null> = async () => 0,
-): HeldMessages {
+function create(concurrency: number, probe: () => Promise<boolean> = async () => true, batchSize = 1): HeldMessages {
   const status = new ConsumerStatus({ broker: 'test', queue: 'q', logger: log }, problems.reporter());
-  const window = fetchWindowFor(concurrency, batchSize);
-  return new HeldMessages({
-    concurrency,
-    window,
-    status,
-    inbox: { probe, canList: () => true, listNearLimit: async () => true, countStarted },
-  });
+  return new HeldMessages({ concurrency, window: fetchWindowFor(concurrency, batchSize), status, inbox: { probe } });
 }
 
 function deliver(
@@ -56,7 +44,7 @@ function deliver(
     batch = undefined as Batchable | undefined,
     isNearLimit = false,
     isReplay = false,
-    order = {} as Pick<DeliveryHandle, 'position' | 'firstDeliveriesBefore'>,
+    order = {} as Pick<DeliveryHandle, 'position'>,
   },
   attempt: () => Promise<TryResult>,
   onAnswer: (answer: Answer) => void = () => {},
@@ -74,7 +62,8 @@ function deliver(
       onAnswer(answer);
     },
   };
-  held.add({ message: { id, name: 'n', version: '1', content }, key, batch, isReplay, attempt }, handle);
+  const keeper = isNearLimit ? ({ storeAtLimit: async () => true, close() {} } as never) : undefined;
+  held.add({ message: { id, name: 'n', version: '1', content }, key, batch, isReplay, keeper, attempt }, handle);
   return handle;
 }
 
@@ -94,20 +83,13 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       result: null as 'ack' | 'reject' | null,
       isSettled: false,
       isRunning: false,
-      isTried: false,
     }));
     const violations: string[] = [];
     let isDown = false;
     let isStopping = false;
     const probe = async () => !isDown;
     let running = 0;
-    let firstDeliveries = 0;
-    const countStarted = async (some: readonly Message[]) => {
-      await after(below(100));
-      const isStarted = ({ id, isTried, result }: Simulated) => isTried && !result && some.some(each => each.id === id);
-      return isDown ? null : messages.filter(isStarted).length;
-    };
-    let held = create(concurrency, probe, handler.size, countStarted);
+    let held = create(concurrency, probe, handler.size);
 
     type Simulated = (typeof messages)[number];
     const outcomeOf = (message: Simulated): TryResult => {
@@ -133,7 +115,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       }
       if (message.isRunning) violations.push(`${message.id} ran twice at once`);
       if (isStopping) violations.push(`${message.id} started during a stop`);
-      message.isRunning = message.isTried = true;
+      message.isRunning = true;
     };
     const run = async (members: readonly Simulated[]) => {
       members.forEach(start);
@@ -156,8 +138,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
           message.isSettled = kind !== 'requeue';
           if (message.isSettled && kind !== message.result) violations.push(`${message.id} got a wrong ${kind}`);
         };
-        const order = canDelay ? { position: messages.indexOf(message) } : { firstDeliveriesBefore: firstDeliveries };
-        if (!message.isRedelivery) firstDeliveries++;
+        const order = canDelay ? { position: messages.indexOf(message) } : {};
         message.handle = deliver(held, { ...message, canDelay, batch, order }, () => attempt(message), onAnswer);
         message.isRedelivery = true;
       }
@@ -184,7 +165,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       if (event === 11) {
         await stop();
         disconnect();
-        held = create(concurrency, probe, handler.size, countStarted);
+        held = create(concurrency, probe, handler.size);
       }
     }
 
@@ -194,56 +175,17 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
   },
 );
 
-test.each(Array.from({ length: 40 }, (_, seed) => seed))(
-  'messages that need their predecessors finish one at a time, in whatever order they are returned (seed %d)',
-  async seed => {
-    const random = randomNumbers(seed);
-    const below = (limit: number) => Math.floor(random() * limit);
-    const hasPositions = seed % 2 === 0;
-    const count = 2 + below(6);
-    const arrivals = Array.from({ length: count }, (_, step) => ({ step, rank: random() })).sort(
-      (a, b) => a.rank - b.rank,
-    );
-    let [finished, running, peak] = [0, 0, 0];
-    // Each message was tried by another consumer.
-    const held = create(
-      4,
-      undefined,
-      1,
-      async ({ length }) => (await after(below(50)), below(5) === 0 ? null : length),
-    );
-
-    for (const { step } of arrivals) {
-      const attempt = async (): Promise<TryResult> => {
-        peak = Math.max(peak, ++running);
-        await after(10 + below(50));
-        running--;
-        const retryAt = new Date(Date.now() + below(2) * 500);
-        if (step > finished) return { outcome: 'snoozed', reply: 'requeue', retryAt };
-        finished++;
-        return processed;
-      };
-      const order = hasPositions ? { position: step } : { firstDeliveriesBefore: 0 };
-      deliver(held, { id: `m-${step}`, key: 'a', isRedelivery: true, order }, attempt);
-      await jest.advanceTimersByTimeAsync(below(100));
-    }
-    await jest.advanceTimersByTimeAsync(20_000);
-
-    expect({ finished, peak, size: held.size }).toEqual({ finished: count, peak: 1, size: 0 });
-  },
-);
-
-test('a first delivery waits for all earlier messages of its key, also while those take turns', async () => {
+test('a redelivery with a position goes before the later messages of its key, but not beside a running one', async () => {
   const held = create(4);
-  const started = new Set<string>();
-  for (const [index, id] of ['first', 'returned', 'new'].entries()) {
-    const isRedelivery = id === 'returned';
-    const order = { firstDeliveriesBefore: Math.min(index, 1) };
-    deliver(held, { id, key: 'a', isRedelivery, order }, async () => (started.add(id), failed(1000)));
+  const started: number[] = [];
+  for (const position of [2, 3, 1]) {
+    const attempt = () => (started.push(position), after(10).then(() => processed));
+    deliver(held, { id: `m-${position}`, key: 'a', isRedelivery: true, order: { position } }, attempt);
   }
-  await jest.advanceTimersByTimeAsync(10_000);
+  expect(started).toEqual([2]);
 
-  expect([...started]).toEqual(['first', 'returned']);
+  await jest.advanceTimersByTimeAsync(30);
+  expect(started).toEqual([2, 1, 3]);
 });
 
 test('slow retries leave half of the slots to new messages', () => {
@@ -472,23 +414,6 @@ test('a message near its delivery limit runs alone', async () => {
   expect(sizes.toSorted((a, b) => a - b)).toEqual([1, 3]);
 });
 
-test('a started replay is no sign of a competing consumer, which would let a redelivery overtake', async () => {
-  const started: string[] = [];
-  const held = create(10, undefined, 1, async messages => messages.filter(({ id }) => started.includes(id)).length);
-  const postponed = (id: string, outcome: 'snoozed' | 'busy') => async (): Promise<TryResult> => {
-    started.push(id);
-    return { outcome, reply: 'requeue', retryAt: new Date(Date.now() + 60_000) };
-  };
-
-  deliver(held, { id: 'paid', key: 'k', isRedelivery: true }, postponed('paid', 'snoozed'));
-  deliver(held, { id: 'placed', key: 'k', isRedelivery: true, isReplay: true }, postponed('placed', 'busy'));
-  await jest.advanceTimersByTimeAsync(10);
-  deliver(held, { id: 'shipped', key: 'k', isRedelivery: true }, postponed('shipped', 'snoozed'));
-  await jest.advanceTimersByTimeAsync(10);
-
-  expect(started).toEqual(['paid', 'placed']);
-});
-
 test.each([
   { concurrency: 1, batchSize: 1, count: 2 },
   { concurrency: 10, batchSize: 1, count: 20 },
@@ -532,17 +457,4 @@ test('the only member of a batch keeps its turn', async () => {
   await jest.advanceTimersByTimeAsync(10);
 
   expect(sizes).toEqual([1]);
-});
-
-test('a key waits while its first message runs out of turn', async () => {
-  const held = create(4);
-  const started: string[] = [];
-  deliver(held, { id: 'first', key: 'a' }, () => after(10).then(() => processed));
-  const order = { firstDeliveriesBefore: 0 };
-  deliver(held, { id: 'near-limit', key: 'a', isNearLimit: true, order }, never);
-  const returned = { id: 'returned', key: 'a', isRedelivery: true, order: { firstDeliveriesBefore: 1 } };
-  deliver(held, returned, () => (started.push('returned'), never()));
-  await jest.advanceTimersByTimeAsync(1000);
-
-  expect(started).toEqual([]);
 });

@@ -9,7 +9,7 @@ test.each([
   { broker: 'delaying', key: 'a', whileWaiting: [], inAll: ['ack'] },
   { broker: 'redelivering', key: 'a', whileWaiting: [], inAll: ['ack'] },
 ] as const)('a $broker broker gets $inAll for a failed message with key $key', ({ broker, key, whileWaiting, inAll }) =>
-  new World({ broker }).run(async world => {
+  new World({ broker, hasKeys: key !== null }).run(async world => {
     const { answers } = world.rules.fateOf(world.send({ key, setbacks: ['fail'] }));
     await world.time.sleep(1500);
     expect(answers).toEqual(whileWaiting);

@@ -80,16 +80,6 @@ describe.each([
     expect([result.outcome, await effects()]).toEqual(['lost', 0]);
   });
 
-  test('is rolled back, and can run again at once, if the lock against replays refuses its commit', async () => {
-    const { inbox, write, effects } = await open();
-    const locking = { onBegin: async () => true, onRefused: () => false, mayCommit: () => false };
-
-    expect(await inbox.attemptBatch(members, batching, write, locking)).toEqual([undefined, undefined]);
-    expect(await inbox.attempt(messages[0]!, write, undefined, locking)).toMatchObject({ outcome: 'busy' });
-    expect(await effects()).toBe(0);
-    expect(await inbox.attempt(messages[0]!, write)).toMatchObject({ outcome: 'processed' });
-  });
-
   test('commits a batch with all its receipts', async () => {
     const { inbox, write, effects } = await open();
 

@@ -1,4 +1,4 @@
-import { keyOf, placeOf, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
+import { fieldsOf, keyOf, placeOf, restoreRecord, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
 import type { Deliveries, DeliveryHandle, Intake, Source } from '../../../src/transports/source.ts';
 import type { Random } from '../../support/property.ts';
 import type { Process, Rules } from './rules.ts';
@@ -42,7 +42,9 @@ export abstract class Broker<L extends Link = Link> {
       addresses: ['orders'],
       addressOf: () => 'orders',
       logger: process.log,
-      idOf: placeOf,
+      placeOf,
+      fieldsOf,
+      restore: restoreRecord,
       keyOf,
       bodyOf: ({ value }) => value!,
       traceOf: () => ({}),
@@ -51,7 +53,7 @@ export abstract class Broker<L extends Link = Link> {
         if (this.isDown || process.hasEnded) throw new Error('The broker is down.');
 
         this.parts.rules.note(process, 'connects');
-        return this.connect(process, intake);
+        return this.connect(process, intake).start();
       },
     };
   }
@@ -80,7 +82,6 @@ export abstract class Link implements Deliveries {
     intake.onChange(() => this.schedule());
   }
 
-  abstract end(): Promise<void>;
   protected abstract hasDeliveries(): boolean;
   protected abstract deliverNext(): void;
   /** The client's side of the end of the connection. */
@@ -88,7 +89,14 @@ export abstract class Link implements Deliveries {
   /** The broker's side. */
   protected abstract leave(): void;
 
-  async requeueAndClose(_handles: readonly DeliveryHandle[]): Promise<void> {
+  /** Returns what the consumer gets for this connection. */
+  async start(): Promise<Deliveries> {
+    return this;
+  }
+
+  async end(): Promise<void> {}
+
+  async requeueAndClose(): Promise<void> {
     await this.parts.time.sleep(this.parts.random.oneOf([1, 1, 2000]));
     await this.close();
   }
@@ -107,7 +115,7 @@ export abstract class Link implements Deliveries {
     const { time, random } = this.parts;
     if (this.isBroken) return;
 
-    this.isBroken = this.parts.rules.hasBrokenConnection = true;
+    this.isBroken = true;
     time.after(random.oneOf([0, 50, 5000]), () => void this.close(new Error('The connection broke.')), this.process);
     time.after(random.oneOf([0, 50, 20_000]), () => this.leave());
   }
@@ -128,6 +136,17 @@ export abstract class Link implements Deliveries {
 
   #canDeliver(): boolean {
     return this.isOpen && !this.isBroken && this.hasDeliveries();
+  }
+
+  /** The broker acts halfway, so its answer may be outdated when it arrives. */
+  protected async request<T>(act: () => T): Promise<T> {
+    const { time, random } = this.parts;
+    await time.sleep(random.integer(1, 20));
+    if (!this.isOpen || this.isBroken) throw new Error('The request has failed.');
+
+    const result = act();
+    await time.sleep(random.integer(1, 20));
+    return result;
   }
 
   /** Hands a delivery to the consumer, and shows it and its answer to the rules. */

@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module';
-import { deleteContent } from '../../../src/adapter/sql/inbox-content.ts';
+import { deleteContent, isHolding } from '../../../src/adapter/sql/inbox-content.ts';
 import { discardReceipts, requestReplays } from '../../../src/adapter/sql/inbox-dead-letters.ts';
 import type { Session } from '../../../src/adapter/sql/session.ts';
 import { runnerOf, sql, type Run, type Statement } from '../../../src/adapter/sql/statement.ts';
@@ -22,9 +22,6 @@ sqlite.exec(`
 await dropOrm(orm);
 
 const prepared = new Map();
-/** The names that open transactions have locked. */
-const locked = new Set<unknown>();
-const lockTimeoutMs = 2000;
 
 export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
   if (!prepared.has(text)) prepared.set(text, sqlite.prepare(text));
@@ -35,7 +32,6 @@ export function query<Row>({ sql: text, params }: Statement<Row>): Row[] {
 }
 
 export function emptyTables(): void {
-  locked.clear();
   sqlite.exec(`delete from ${tables.inbox.sql}; delete from ${tables.content.sql}; delete from refused`);
 }
 
@@ -50,8 +46,8 @@ export class Database {
   }
 
   receiptOf({ id }: Sent) {
-    return query(sql<{ state: string; token: string | null; isListed: number }>`
-      select state, token, state <> 'processed' and finished_at is not null as isListed
+    return query(sql<{ state: string; token: string | null; failures: number; isListed: number }>`
+      select state, token, failure_count as failures, state <> 'processed' and finished_at is not null as isListed
       from ${tables.inbox} where message_id = ${id}
     `)[0];
   }
@@ -63,15 +59,20 @@ export class Database {
     `);
   }
 
-  announcements(): string[] {
-    const rows = query(sql<{ id: string }>`select message_id as id from ${tables.content} where consumer = ''`);
-    return rows.map(() => 'an announcement');
+  /** Whether its letter says that it holds its key. */
+  isHolding({ label }: Sent): boolean {
+    return (
+      query(sql`select 1 from ${tables.content} c where instr(document, ${label}) > 0 and ${isHolding('c')}`).length > 0
+    );
   }
 
   /** Returns whether it has queued a replay. */
   replay(sent: Sent): boolean {
     const batch = this.#batchOf(sent);
-    return batch.ids.length > 0 && query(requestReplays(tables, batch, systemClock.now()) as Statement).length > 0;
+    const scope = { outOfOrder: true };
+    return (
+      batch.ids.length > 0 && query(requestReplays(tables, batch, systemClock.now(), scope) as Statement).length > 0
+    );
   }
 
   /** Returns whether it has discarded a stored dead letter. */
@@ -79,10 +80,10 @@ export class Database {
     const batch = this.#batchOf(sent);
     const now = systemClock.now();
     if (batch.ids.length === 0) return false;
-    if (query(discardReceipts(tables, batch, { until: now }, now) as Statement).length === 0) return false;
 
-    query(deleteContent(tables, consumerName, batch.ids));
-    return true;
+    const rows = query(discardReceipts(tables, batch, { until: now }, now) as Statement<{ message_id: string }>);
+    for (const { message_id: id } of rows) query(deleteContent(tables, consumerName, [id]));
+    return rows.length > 0;
   }
 
   #batchOf(sent: Sent) {
@@ -129,21 +130,6 @@ export class Connections implements Pick<Session, 'tables' | 'read' | 'write' | 
         throw error;
       }
     });
-
-  /** Stands for an insert that waits for another transaction's row. Returns the function that ends the lock. */
-  async lock(name: unknown, signal: AbortSignal): Promise<() => void> {
-    for (let waitedMs = 0; locked.has(name);) {
-      if (waitedMs > lockTimeoutMs) throw Object.assign(new Error('The lock timed out.'), { code: '55P03' });
-
-      const ms = 5 + Math.ceil(waitedMs / 5);
-      await this.#transmit(ms);
-      signal.throwIfAborted();
-      waitedMs += ms;
-    }
-
-    locked.add(name);
-    return () => locked.delete(name);
-  }
 
   async #roundTrip<T>(execute: () => Promise<T>): Promise<T> {
     await this.#transmit(this.#random.integer(1, 10));

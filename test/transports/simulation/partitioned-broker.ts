@@ -1,7 +1,8 @@
 import { Assignments, TopicHistory } from '../../../src/transports/kafka/assignments.ts';
-import type { Offset } from '../../../src/transports/kafka/client.ts';
+import { nameOf, type Offset } from '../../../src/transports/kafka/client.ts';
+import { partitionFinder } from '../../../src/transports/kafka/consumer.ts';
 import { parseCommit } from '../../../src/transports/kafka/partition-progress.ts';
-import { partitionedSource, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
+import type { KafkaRecord } from '../../../src/transports/kafka/record.ts';
 import { Topics } from '../../../src/transports/kafka/topics.ts';
 import type { Intake, Source } from '../../../src/transports/source.ts';
 import { Broker, Link, rawRecordOf, type BrokerParts } from './broker.ts';
@@ -29,9 +30,11 @@ export class PartitionedBroker extends Broker<Member> {
     records: [],
     timestamps: [],
   }));
+  readonly #histories = new Map<Process, TopicHistory>();
 
   override sourceFor(process: Process): Source<KafkaRecord> {
-    return { ...super.sourceFor(process), partitions: partitionedSource };
+    const history = this.#histories.getOrInsert(process, new TopicHistory());
+    return { ...super.sourceFor(process), partitionOf: nameOf, ownPartition: partitionFinder(history, topic => topic) };
   }
 
   publish(sent: Sent): void {
@@ -82,7 +85,7 @@ export class PartitionedBroker extends Broker<Member> {
   }
 
   protected connect(process: Process, intake: Intake<KafkaRecord>): Member {
-    const member = new Member(this.parts, process, intake, this);
+    const member = new Member(this.parts, process, intake, this, this.#histories.get(process)!);
     this.links.add(member);
     this.rebalance();
     return member;
@@ -114,7 +117,13 @@ class Member extends Link {
   readonly #positions = new Map<Partition, number>();
   #inboxSeenAt = this.parts.time.now;
 
-  constructor(parts: BrokerParts, process: Process, intake: Intake<KafkaRecord>, topic: PartitionedBroker) {
+  constructor(
+    parts: BrokerParts,
+    process: Process,
+    intake: Intake<KafkaRecord>,
+    topic: PartitionedBroker,
+    history: TopicHistory,
+  ) {
     super(parts, process, intake);
     this.#topic = topic;
     this.#assignments = new Assignments({
@@ -125,7 +134,7 @@ class Member extends Link {
           this.take(topic.partitions[record.partition]!.records[record.offset]!, record, handle),
       },
       clusterId: 'cluster',
-      history: new TopicHistory(),
+      history,
     });
     this.#poll();
   }
@@ -134,7 +143,8 @@ class Member extends Link {
     if (!this.isOpen || this.isBroken) return;
 
     this.parts.rules.note(this.process, `gets partition ${partition.partition}`);
-    this.#assignments.assign(partition, partition.committed, new Topics());
+    const topics = Object.assign(new Topics(), { partitionCountOf: () => this.#topic.partitions.length });
+    this.#assignments.assign(partition, partition.committed, topics);
     this.#positions.set(partition, partition.committed?.offset ?? 0);
     this.schedule();
   }
@@ -148,7 +158,7 @@ class Member extends Link {
     this.#topic.free(this, [partition]);
   }
 
-  async end(): Promise<void> {
+  override async end(): Promise<void> {
     this.parts.time.after(leaveAfterMs, () => void this.close());
   }
 

@@ -4,12 +4,13 @@ import type { Message } from '../../../src/core/messages/message.ts';
 import { messageBatchHandler, PermanentError, SnoozeError } from '../../../src/index.ts';
 import { Consumer, resolveConsumerOptions } from '../../../src/transports/consumer.ts';
 import { keyOf, readRecord, type KafkaRecord } from '../../../src/transports/kafka/record.ts';
+import type { Source } from '../../../src/transports/source.ts';
 import type { Consumed } from '../../../src/unit-of-work/unit.ts';
 import { Log } from '../../executor/support/log.ts';
 import { Connections, type Reach } from './database.ts';
 import type { Process } from './rules.ts';
 import { consumerName, type Defect, type Sent, type Setback } from './setup.ts';
-import { tokens, unitOfWorkOn, type Transaction } from './unit-of-work.ts';
+import { maxDocumentBytes, tokens, unitOfWorkOn, type Transaction } from './unit-of-work.ts';
 import type { World } from './world.ts';
 
 const slowMs = 25_000;
@@ -25,13 +26,14 @@ export class Replica implements Process {
   readonly #world: World;
   readonly #problems = new MessagingProblems();
   readonly #consumer: Consumer<never, KafkaRecord>;
-  readonly #resultsOfRead = new WeakSet<Message>();
+  readonly #restored = new WeakSet<KafkaRecord>();
+  readonly #live = new WeakSet<Message>();
   #lastCallbackAt = 0;
   #lostDatabaseAt = -Infinity;
 
   constructor(world: World, name: string, reach: () => Reach) {
-    const { setup, time, random, broker } = world;
-    const { concurrency, keepDeadLetters, batchSize: size } = setup;
+    const { setup, time, random } = world;
+    const { concurrency, hasKeys, batchSize: size } = setup;
     this.name = name;
     this.log = new ObservedLog(fields => this.#onLog(fields));
     this.#world = world;
@@ -41,20 +43,22 @@ export class Replica implements Process {
       sleep: (ms: number) => time.sleep(ms + world.addedLatencyMs),
       onStatement: (text: string) => this.#onStatement(text),
     };
-    const unitOfWork = unitOfWorkOn(new Connections(network, random), setup, this.log);
-    const { consume } = unitOfWork;
-    unitOfWork.consume = (message, ...rest) => this.#observeTry(message, consume(message, ...rest));
+    const connections = new Connections(network, random);
+    const unitOfWork = unitOfWorkOn(connections, setup, this.log, (...args) => this.#observeTry(...args));
     this.#problems.attachTo(unitOfWork);
 
     const defaults = { read: (record: KafkaRecord) => this.#read(record), key: keyOf };
-    const options = resolveConsumerOptions({ concurrency, keepDeadLetters }, consumerName, defaults);
+    const options = resolveConsumerOptions(
+      { concurrency, ...(!hasKeys && { key: () => null }) },
+      consumerName,
+      defaults,
+    );
     const groupBy = (message: Message) => world.sentOf(message).tenant;
     const handler =
       size === 1
         ? (unit: Transaction, message: Message) => this.#handle(unit, [message])
         : messageBatchHandler<never>({ size, groupBy }, (unit, messages) => this.#handle(unit, messages));
-    const accepts = (record: KafkaRecord) => world.defectOf(world.sentOf(readRecord(record))) !== 'filtered';
-    this.#consumer = new Consumer({ ...broker.sourceFor(this), accepts }, { unitOfWork }, options, handler);
+    this.#consumer = new Consumer(this.#source(), { unitOfWork }, options, handler);
     time.after(0, () => void this.#consumer.start().catch(() => this.#exit("can't start")), this);
   }
 
@@ -145,7 +149,25 @@ export class Replica implements Process {
   #onLog({ event, messageId }: LogFields): void {
     const { rules } = this.#world;
     rules.note(this, `logs ${event}${typeof messageId === 'string' ? ` <${messageId}>` : ''}`);
-    if (event === 'message_order_abandoned') rules.orderAbandoned(this, messageId);
+  }
+
+  #source(): Source<KafkaRecord> {
+    const source = this.#world.broker.sourceFor(this);
+    const defectOf = (record: KafkaRecord) => this.#world.defectOf(this.#world.sentOf(readRecord(record)));
+
+    return {
+      ...source,
+      accepts: record => defectOf(record) !== 'filtered',
+      fieldsOf: record => ({
+        ...source.fieldsOf(record),
+        ...(defectOf(record) === 'unstorable' && { padding: 'x'.repeat(maxDocumentBytes) }),
+      }),
+      restore: (fields, body) => {
+        const restored = source.restore(fields, body);
+        this.#restored.add(restored.delivery);
+        return restored;
+      },
+    };
   }
 
   #read(record: KafkaRecord): Message {
@@ -153,37 +175,22 @@ export class Replica implements Process {
     const defect = this.#world.defectOf(this.#world.sentOf(message));
     if (defect === 'unreadable') throw new Error('Unknown format.');
 
-    this.#resultsOfRead.add(message);
+    if (!this.#restored.has(record)) this.#live.add(message);
     return defect === 'unstorable' ? Object.assign(message, { reply() {} }) : message;
-  }
-
-  #isReplay(message: Message): boolean {
-    const sent = this.#world.sentOf(message);
-    // Only the replay of an unreadable record calls `read`.
-    const isReadAgain = sent.defect === 'unreadable' && this.#world.rules.fateOf(sent).replayedWith !== null;
-    return isReadAgain || !this.#resultsOfRead.has(message);
   }
 
   async #observeTry(message: Message, trying: Promise<Consumed>): Promise<Consumed> {
     const consumed = await trying;
-    if (!this.#isReplay(message)) this.#world.rules.tried(this, this.#world.sentOf(message));
+    if (this.#live.has(message)) this.#world.rules.tried(this, this.#world.sentOf(message));
     return consumed;
   }
 
   async #handle(transaction: Transaction, messages: readonly Message[]): Promise<void> {
     const { time, random, rules } = this.#world;
     const members = messages.map(message => this.#world.sentOf(message));
-    const isReplay = this.#isReplay(messages[0]!);
-    const { signal, hasLocks = false } = transaction;
-    const callback = {
-      process: this,
-      members,
-      isReplay,
-      signal,
-      hasLocks,
-      token: tokens.get(signal)!,
-      startedAt: time.now,
-    };
+    const isReplay = !this.#live.has(messages[0]!);
+    const { signal } = transaction;
+    const callback = { process: this, members, isReplay, signal, token: tokens.get(signal)! };
     rules.started(callback);
     try {
       await time.sleep(random.oneOf([1, 20, 300]));
@@ -202,10 +209,13 @@ export class Replica implements Process {
     const { time, random, rules } = this.#world;
     if (mishap !== null) rules.note(this, `handles ${sent.label}: ${mishap}`);
 
-    if (mishap === 'fail') throw new Error('The handler failed.');
+    if (mishap === 'fail' || mishap === 'failing') throw new Error('The handler failed.');
     if (mishap === 'snooze') throw new SnoozeError(random.integer(1, 8000));
     if (mishap === 'snoozing') throw new SnoozeError('30s');
-    if (mishap === 'rejected' || mishap === 'unstorable') throw new PermanentError('The handler refused it.');
+    if (mishap === 'rejected' || mishap === 'unstorable') {
+      rules.fateOf(sent).hasGivenUp = true;
+      throw new PermanentError('The handler refused it.');
+    }
     if (mishap === 'crash') this.crash();
     if (mishap === 'slow') await time.sleep(slowMs);
     if (mishap === 'hang') await time.sleep(120_000);

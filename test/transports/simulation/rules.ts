@@ -19,26 +19,21 @@ export interface Callback {
   readonly isReplay: boolean;
   readonly signal: AbortSignal;
   readonly token: string;
-  readonly hasLocks: boolean;
-  readonly startedAt: number;
 }
 
 /** What has happened to a message so far. */
 class Fate {
   hasEffect = false;
-  /** Whether its last callback has locked its key. */
-  wasLocked = false;
+  hasStarted = false;
+  /** Whether its handler has thrown a `PermanentError`, which frees its key. */
+  hasGivenUp = false;
   readonly answers: Array<Answer['kind']> = [];
-  /** When each process has first received it. */
-  readonly arrivals: number[] = [];
-  /** At the queue's delivery limit. */
+  /** At the queue's delivery limit, before a consumer could store it. */
   isDropped = false;
   /** By the operator. */
   isDiscarded = false;
   /** Whether its sender has sent it again. */
   isDuplicated = false;
-  /** Whether a consumer has logged `message_order_abandoned` for its key, near the delivery limit, since it was sent. */
-  isUnordered = false;
   /** The messages of the operator's last request that has replayed it, in order of sending. */
   replayedWith: readonly Sent[] | null = null;
   /** Each process's deliveries of it, and how many of its tries have ended since the last one was revoked. */
@@ -52,29 +47,20 @@ export class Rules {
   readonly effects: Sent[] = [];
   /** The first rule that was broken. Throwing it would only look like a failed handler to the consumer. */
   violation: string | null = null;
-  /** A queue keeps the deliveries of a broken connection for a while, like those of a competing consumer. */
-  hasBrokenConnection = false;
   readonly #setup: Setup;
   readonly #time: VirtualTime;
   readonly #database: Database;
   /** In order of sending. */
   readonly #fates = new Map<Sent, Fate>();
-  /** The messages of each key that aren't known to be finished, in order of sending. */
+  /** The messages of each key that later ones may have to wait for, in order of sending. */
   readonly #lines = new Map<string | null, Set<Sent>>();
   readonly #callbacks = new Set<Callback>();
-  /** The live callbacks without locks that a replay has overlapped. They must be rolled back. */
-  readonly #overlapped = new Set<Callback>();
   readonly #deliveries = new Map<Process, DeliveryHandle[]>();
 
   constructor(setup: Setup, time: VirtualTime, database: Database) {
     this.#setup = setup;
     this.#time = time;
     this.#database = database;
-  }
-
-  get #promisesOrder(): boolean {
-    const { broker, isExclusive, replicas } = this.#setup;
-    return broker === 'partitioned' || isExclusive || (replicas === 1 && !this.hasBrokenConnection);
   }
 
   note(process: Process | null, text: string): void {
@@ -100,13 +86,12 @@ export class Rules {
     const { label, key, defect, setbacks } = sent;
     this.note(null, [`${label} is sent with key ${key}`, defect ?? [], setbacks].flat().join(', '));
     this.#fates.set(sent, new Fate());
-    if (defect !== 'unreadable') this.#lines.set(key, (this.#lines.get(key) ?? new Set<Sent>()).add(sent));
+    if (sent.partition === undefined) this.#lines.getOrInsert(key, new Set()).add(sent);
   }
 
   delivered(process: Process, sent: Sent, handle: DeliveryHandle, { maxHeld, size }: FetchWindow): void {
     this.note(process, `receives ${sent.label}${handle.isNearLimit || handle.isLast ? ' near its limit' : ''}`);
-    const { holders, arrivals } = this.fateOf(sent);
-    if (!holders.has(process)) arrivals.push(this.#time.now);
+    const { holders } = this.fateOf(sent);
     holders.set(process, {
       handles: [...(holders.get(process)?.handles ?? []), handle],
       deliveredAt: this.#time.now,
@@ -132,7 +117,7 @@ export class Rules {
     this.check(members.length <= batchSize && isOneTenant, 'a batch keeps to `size` and `groupBy`', labels);
     this.check(new Set(keys).size === keys.length, 'a batch has at most one message of each key', labels);
 
-    for (const sent of members) this.fateOf(sent).wasLocked = callback.hasLocks;
+    for (const sent of members) this.fateOf(sent).hasStarted = true;
     for (const sent of this.#isFenced(callback) ? [] : members) {
       this.#checkOrder(sent, isReplay);
       for (const other of running) this.#checkOverlap(sent, callback, other);
@@ -160,7 +145,6 @@ export class Rules {
   committed(callback: Callback): void {
     const { process, members } = callback;
     this.note(process, `commits ${labelsOf(members)}`);
-    this.check(!this.#overlapped.has(callback), 'no live callback commits over a replay of its key', labelsOf(members));
     for (const sent of members) {
       this.check(!this.fateOf(sent).hasEffect, 'each effect happens once', sent.label);
       this.fateOf(sent).hasEffect = true;
@@ -172,13 +156,21 @@ export class Rules {
     this.note(process, `answers ${sent.label}: ${kind}`);
     this.fateOf(sent).answers.push(kind);
     if (kind === 'ack') {
-      this.check(this.#isDone(sent), 'a message is acknowledged only after its commit', sent.label);
+      this.check(this.#isFinished(sent), 'a message is acknowledged only when it is done or stored', sent.label);
     } else if (kind === 'reject') {
       this.check(this.#isFinished(sent), 'a message is dead-lettered and stored before it is rejected', sent.label);
       this.check(process.log.of('message_rejected').length > 0, 'a rejection is logged', sent.label);
-      const isLostToReplay = this.#setup.keepDeadLetters && !this.#isStored(sent) && !this.#isDone(sent);
-      if (isLostToReplay) this.#checkLogged(process, 'dead_letter_not_kept', sent);
     }
+  }
+
+  /** Only a message that has had its turn, or that its queue may drop, is a dead letter. */
+  discarded(sent: Sent): void {
+    const fate = this.fateOf(sent);
+    // A crash can count as a failure before the callback starts.
+    const hasFailed = fate.hasStarted || sent.defect !== null || this.#database.receiptOf(sent)!.failures > 0;
+    this.note(null, `the operator discards ${sent.label}`);
+    this.check(hasFailed || this.#hasComeNearLimit(sent), 'a discard erases no waiting message', sent.label);
+    fate.isDiscarded = true;
   }
 
   offsetPassed(sent: Sent): void {
@@ -188,7 +180,7 @@ export class Rules {
   /** A consumer that has returned the delivery itself must have listed it. Otherwise it has until its process ends. */
   dropped(holder: Process, sent: Sent, isCutOff: boolean): void {
     this.note(null, `${sent.label} is dropped at the delivery limit`);
-    this.fateOf(sent).isDropped = true;
+    this.fateOf(sent).isDropped ||= !this.#isFinished(sent);
     if (isCutOff || holder.hasLostDatabase) return;
 
     this.check(this.#isKept(sent), 'a message is listed and stored before the queue drops it', sent.label);
@@ -209,16 +201,6 @@ export class Rules {
     }
   }
 
-  /** A second unfinished receipt of a key looks like a competing consumer, so its other redeliveries take turns too. */
-  orderAbandoned(process: Process, messageId: unknown): void {
-    const handlesOf = (sent: Sent) => this.fateOf(sent).holders.get(process)?.handles ?? [];
-    const all = [...this.#fates.keys()];
-
-    for (const sent of all.filter(each => each.id === messageId && handlesOf(each).some(one => one.isNearLimit))) {
-      for (const other of all) if (other.key === sent.key) this.fateOf(other).isUnordered = true;
-    }
-  }
-
   /** Call it when the broker has no more messages. */
   checkNotLost(sent: Sent): void {
     this.check(this.#isFinished(sent) || this.fateOf(sent).isDropped, 'no message is lost', sent.label);
@@ -233,19 +215,33 @@ export class Rules {
   }
 
   #checkOrder(sent: Sent, isReplay: boolean): void {
-    const { replayedWith, isUnordered } = this.fateOf(sent);
-    if (sent.key === null || sent.defect === 'unreadable' || isUnordered || !this.#promisesOrder) return;
-    if (isReplay) return this.#checkReplayOrder(sent, replayedWith ?? []);
-    if (sent.partition !== undefined) return;
+    const { replayedWith, isDropped } = this.fateOf(sent);
+    if (sent.key === null || isDropped || this.#hasUnknownPlace(sent)) return;
+    if (isReplay) this.#checkReplayOrder(sent, replayedWith ?? []);
+    if (this.#hasLeftLine(sent)) return;
 
-    const line = this.#lines.get(sent.key)!;
-    for (const earlier of line.has(sent) ? line : []) {
+    const line = this.#lines.get(sent.key);
+    for (const earlier of line?.has(sent) ? line : []) {
       if (earlier === sent) break;
 
-      const isOver = this.#isFinished(earlier) || this.fateOf(earlier).isDropped;
-      this.check(isOver, 'a key keeps its order', `${sent.label} before ${earlier.label}`);
-      line.delete(earlier);
+      this.check(this.#hasLeftLine(earlier), 'a key keeps its order', `${sent.label} before ${earlier.label}`);
+      line!.delete(earlier);
     }
+  }
+
+  /** A message near its delivery limit must be stored, even if the database refuses an earlier one, which is then sorted behind it. */
+  #hasUnknownPlace({ key }: Sent): boolean {
+    if (this.#setup.broker !== 'redelivering' || this.#setup.deliveryLimit === Infinity) return false;
+
+    return this.#fates
+      .keys()
+      .some(each => each.key === key && each.defect === 'refused' && this.#hasComeNearLimit(each));
+  }
+
+  /** Any other dead letter holds its key. */
+  #hasLeftLine(sent: Sent): boolean {
+    const { hasGivenUp, isDropped } = this.fateOf(sent);
+    return this.#isDone(sent) || isDropped || (hasGivenUp && this.#isStored(sent));
   }
 
   #checkReplayOrder(sent: Sent, request: readonly Sent[]): void {
@@ -265,33 +261,26 @@ export class Rules {
     const other = running.members.find(each => each === sent || (each.key !== null && each.key === sent.key));
     if (other === undefined || this.#isFenced(running)) return;
 
-    if (starting.isReplay && !running.isReplay && !running.hasLocks && this.#time.now - running.startedAt >= 2500) {
-      return void this.#overlapped.add(running);
-    }
-
     const isAllowed = other !== sent && this.#mayOverlap([sent, other], starting, running);
     this.check(isAllowed, 'no callback of a key overlaps another', `${sent.label} beside ${other.label}`);
   }
 
-  /** The exceptions in the reference on brokers. */
   #mayOverlap(pair: readonly Sent[], a: Callback, b: Callback): boolean {
-    const fates = pair.map(sent => this.fateOf(sent));
-    const isOneProcess = a.process === b.process;
-    if (a.isReplay || b.isReplay) return false;
-    if (fates.some(({ isUnordered }) => isUnordered) || pair[0]!.partition !== pair[1]!.partition) return true;
+    if (pair[0]!.partition !== pair[1]!.partition) return true;
 
-    // The key has moved on from a dropped message, and from a rejected one that a fixed `read` gets again.
-    const isPassed = fates.some(({ isDropped }) => isDropped) || pair.some(({ defect }) => defect === 'unreadable');
-    return !isOneProcess && (!this.#promisesOrder || isPassed);
+    // The key has moved on from a dropped message, which its last holder may still run.
+    return a.process !== b.process && pair.some(sent => this.fateOf(sent).isDropped);
   }
 
   /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */
   #checkListing(sent: Sent, process: Process): void {
     const { holders, replayedWith } = this.fateOf(sent);
     const isListed = this.#database.receiptOf(sent)?.isListed === 1;
-    const all = [...holders.values()].flatMap(({ handles }) => handles);
-    const mayBeListed = all.some(({ isNearLimit, isLast }) => isNearLimit || isLast);
-    this.check(mayBeListed || !isListed, 'a message is listed only near its delivery limit', sent.label);
+    this.check(
+      this.#hasComeNearLimit(sent) || !isListed,
+      'a message is listed only near its delivery limit',
+      sent.label,
+    );
 
     const { isNearLimit, isLast, isRedelivery } = holders.get(process)!.handles[0]!;
     if (!(isNearLimit || (isLast && isRedelivery)) || replayedWith !== null || process.hasLostDatabase) return;
@@ -299,6 +288,11 @@ export class Rules {
     const isKept = this.#isDone(sent) || (isListed && (!this.#mustBeStored(sent) || this.#isStored(sent)));
     this.check(isKept || sent.defect === 'refused', 'a message near its limit is stored before its try', sent.label);
     this.#checkLogged(process, 'message_near_delivery_limit', sent);
+  }
+
+  #hasComeNearLimit(sent: Sent): boolean {
+    const handles = [...this.fateOf(sent).holders.values()].flatMap(each => each.handles);
+    return handles.some(({ isNearLimit, isLast }) => isNearLimit || isLast);
   }
 
   #checkLogged({ log }: Process, event: string, { id, label }: Sent): void {
@@ -313,14 +307,7 @@ export class Rules {
 
   /** Whether the broker may forget the message. */
   #isFinished(sent: Sent): boolean {
-    if (this.#isDone(sent)) return true;
-
-    const isDead =
-      sent.defect === 'unreadable' ||
-      sent.defect === 'conflicting' ||
-      this.fateOf(sent).replayedWith !== null ||
-      this.#database.receiptOf(sent)?.state === 'dead_lettered';
-    return isDead && (!this.#mustBeStored(sent) || this.#isStored(sent));
+    return this.#isDone(sent) || this.#isStored(sent);
   }
 
   /** Whether an operator can find the message. One without a receipt of its own can't be listed. */
@@ -331,7 +318,7 @@ export class Rules {
   }
 
   #mustBeStored({ defect }: Sent): boolean {
-    return this.#setup.keepDeadLetters && (defect !== 'unstorable' || this.#setup.broker === 'partitioned');
+    return defect !== 'unstorable';
   }
 
   #isStored(sent: Sent): boolean {

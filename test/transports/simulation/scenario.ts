@@ -9,7 +9,7 @@ export async function runSeed(seed: number, onEnd: (history: readonly string[]) 
   const random = new Random(seed);
   // A flood takes as long as ten other seeds, and must reach one consumer.
   const isFlooded = seed % 200 >= 197;
-  const forFlood = isFlooded && { replicas: 1, isExclusive: false, deliveryLimit: Infinity };
+  const forFlood = isFlooded && { replicas: 1, hasKeys: true, maxAckPending: 1000, deliveryLimit: Infinity };
   const world = new World({ ...setupFor(seed, random), ...forFlood }, random);
   try {
     await world.run(async () => {
@@ -35,13 +35,13 @@ function setupFor(seed: number, random: Random): Setup {
   return {
     broker,
     replicas: random.integer(1, 3),
-    isExclusive: broker !== 'partitioned' && random.chance(0.4),
+    hasKeys: random.chance(0.85),
+    maxAckPending: broker === 'delaying' && random.chance(0.2) ? 1 : 1000,
     deliveryLimit: random.chance(0.35) ? random.oneOf(lowLimits) : Infinity,
     holdLimitMs: random.oneOf([20_000, 600_000]),
     partitions: random.integer(1, 3),
     concurrency: random.oneOf([1, 2, 4, 10]),
     batchSize: random.oneOf([1, 1, 2, 5]),
-    keepDeadLetters: random.chance(0.8),
     poolSize: random.oneOf([4, 20]),
     maxFailures: random.integer(0, 3),
   };
@@ -51,10 +51,11 @@ function setupFor(seed: number, random: Random): Setup {
 async function causeTrouble(world: World): Promise<void> {
   const { random, time, broker, rules } = world;
   const someOf = <T>(all: readonly T[]) => [random.oneOf(all), ...all.filter(() => random.chance(0.4))];
-  const keys = someOf([null, 'a', 'b', 'c', 'd']);
+  const keys = world.setup.hasKeys ? someOf([null, 'a', 'b', 'c', 'd']) : [null];
   const setbacks = someOf(allSetbacks);
   const defects = someOf<Defect>([
-    'rejected',
+    'failing',
+    'failing',
     'rejected',
     'unstorable',
     'unreadable',
@@ -97,6 +98,7 @@ async function causeTrouble(world: World): Promise<void> {
     () => world.replay(),
     () => world.replay(someOf(world.messages).slice(1)),
     () => world.discard(aMessage()),
+    () => world.messages.forEach(sent => world.discard(sent)),
     () => {
       const duplicate = aMessage();
       rules.note(null, `${duplicate.label} is sent again`);
@@ -122,17 +124,22 @@ async function causeTrouble(world: World): Promise<void> {
 
 /** With the broker and the database back, only the messages' defects may hold up work, and only that of their keys. */
 async function recover(world: World): Promise<void> {
-  const { setup, broker } = world;
-  const isBlocked = ({ defect }: Sent) =>
-    defect === 'unstorable' && setup.broker === 'partitioned' && setup.keepDeadLetters;
+  const { setup, broker, database, rules } = world;
+  const isBlocked = ({ defect }: Sent) => defect === 'unstorable';
   const isStuck = (sent: Sent) => ['snoozing', 'refused'].includes(world.defectOf(sent)!) || isBlocked(sent);
-  const sharesLine = (a: Sent, b: Sent) =>
-    a === b || (a.key !== null && a.key === b.key) || (setup.broker === 'delaying' && setup.isExclusive);
-  const healthy = () =>
-    broker.unfinished().filter(sent => !world.messages.some(other => isStuck(other) && sharesLine(sent, other)));
+  const sharesKey = (a: Sent, b: Sent) => a === b || (a.key !== null && a.key === b.key);
+  const sharesLine = (a: Sent, b: Sent) => sharesKey(a, b) || setup.maxAckPending === 1;
+  const isHealthy = (sent: Sent) => !world.messages.some(other => isStuck(other) && sharesLine(sent, other));
+  const isHeld = (sent: Sent) => world.messages.some(other => sharesKey(sent, other) && database.isHolding(other));
+  const isQueued = (sent: Sent) =>
+    !rules.fateOf(sent).hasEffect && database.lettersOf(sent).some(({ state }) => state !== 'stored');
 
-  await world.until('healthy work progresses', healthy);
-  await untilCleared(world, ['consumer_blocked']);
+  // A held key takes its messages off the broker too.
+  await world.until('healthy work progresses', () => broker.unfinished().filter(isHealthy));
+  await world.until('only a held key keeps stored messages waiting', () =>
+    world.messages.filter(sent => isQueued(sent) && isHealthy(sent) && !isHeld(sent)),
+  );
+  await untilCleared(world, ['consumer_blocked', ...(setup.maxAckPending === 1 ? ['consumer_full'] : [])]);
 
   const first = broker.unfinished().filter((sent, _, all) => all.find(other => sharesLine(sent, other)) === sent);
   if (first.some(sent => isBlocked(sent) && world.defectOf(sent) !== null)) {
@@ -155,8 +162,8 @@ const problems: ReadonlyArray<(world: World) => Promise<void>> = [
     world.setDatabase('up');
   },
   async function fillSlots(world) {
-    const { replicas, concurrency, broker, isExclusive } = world.setup;
-    if (concurrency > 2 || (broker === 'delaying' && isExclusive)) return;
+    const { replicas, concurrency, maxAckPending } = world.setup;
+    if (concurrency > 2 || maxAckPending === 1) return;
 
     for (let count = 0; count <= 2 * replicas * concurrency; count++) world.send({ defect: 'hanging' });
     await untilReported(world, 'consumer_stalled');
@@ -187,21 +194,18 @@ async function fixAndReplay(world: World): Promise<void> {
   // Only a new process reads a held delivery again.
   if (world.messages.some(({ defect }) => defect === 'unstorable') || random.chance(0.2)) await world.deploy();
 
-  const isReplayable = (sent: Sent) =>
-    sent.defect !== 'conflicting' &&
-    !rules.fateOf(sent).hasEffect &&
-    database.lettersOf(sent).some(({ state }) => state !== 'unreadable');
+  const isReplayable = (sent: Sent) => !rules.fateOf(sent).hasEffect && database.lettersOf(sent).length > 0;
   const keys = world.messages.filter(isReplayable).flatMap(({ key }) => key ?? []);
   world.replay();
-  // Live messages of the replayed keys arrive before, during and after the notice.
+  // Live messages of the replayed keys arrive before, during and after the replays.
   for (let left = keys.length > 0 ? random.oneOf([0, 20]) : 0; left > 0; left--) {
     world.send({ key: random.oneOf(keys), setbacks: random.chance(0.05) ? ['slow'] : [] });
     await time.sleep(random.integer(0, 1800));
   }
   await world.until('after a fix and a replay, all messages are finished', () => {
-    const stored = world.messages.filter(isReplayable);
-    world.replay(stored);
-    return [...broker.unfinished(), ...stored];
+    for (const sent of world.messages) if (sent.defect === 'conflicting') world.discard(sent);
+    world.replay();
+    return [...broker.unfinished(), ...world.messages.filter(isReplayable)];
   });
   await untilCleared(world, []);
 }
@@ -209,8 +213,6 @@ async function fixAndReplay(world: World): Promise<void> {
 async function checkEnd(world: World): Promise<void> {
   const { broker, rules } = world;
   for (const sent of world.messages) rules.checkNotLost(sent);
-  // That of a crashed process must expire first.
-  await world.until('an announcement ends with its replays', () => world.database.announcements(), 120_000);
 
   await world.until('an idle consumer fetches a whole window', () =>
     world.replicas.flatMap(replica => {

@@ -4,8 +4,10 @@ export const brokerKinds = ['redelivering', 'delaying', 'partitioned'] as const;
 export interface Setup {
   readonly broker: (typeof brokerKinds)[number];
   readonly replicas: number;
-  /** The manual's setup for order in a queue: a single active consumer, or `max_ack_pending: 1`. */
-  readonly isExclusive: boolean;
+  /** False for `key: () => null`, with which the replicas compete. */
+  readonly hasKeys: boolean;
+  /** How many deliveries of a delaying queue may be unanswered. */
+  readonly maxAckPending: number;
   /** How often a queue delivers a message at most. */
   readonly deliveryLimit: number;
   /** How long a redelivering queue's source holds a delivery before it requeues it. */
@@ -14,7 +16,6 @@ export interface Setup {
   readonly concurrency: number;
   /** 1 for a handler of single messages. */
   readonly batchSize: number;
-  readonly keepDeadLetters: boolean;
   readonly poolSize: number;
   readonly maxFailures: number;
 }
@@ -22,25 +23,26 @@ export interface Setup {
 export const defaultSetup: Setup = {
   broker: 'redelivering',
   replicas: 1,
-  isExclusive: false,
+  hasKeys: true,
+  maxAckPending: 1000,
   deliveryLimit: Infinity,
   holdLimitMs: 600_000,
   partitions: 1,
   concurrency: 4,
   batchSize: 1,
-  keepDeadLetters: true,
   poolSize: 10,
   maxFailures: 3,
 };
 
-/** What goes wrong in one call of the handler. A `slow` one outlasts a batch's `splitAfter` and a lease renewal, and a `hang` a lock's timeout. */
+/** What goes wrong in one call of the handler. A `slow` one outlasts a batch's `splitAfter` and a lease renewal, and a `hang` a whole lease. */
 export type Setback = 'fail' | 'snooze' | 'slow' | 'hang' | 'crash';
 
 /**
  * What is wrong with a message until the application is fixed.
  *
- * - `rejected`: the handler throws a `PermanentError`.
- * - `unstorable`: the same, and `read` adds a function, which a dead letter can't have.
+ * - `failing`: the handler throws each time, so its dead letter holds its key.
+ * - `rejected`: the handler throws a `PermanentError`, which frees its key.
+ * - `unstorable`: the same, but its delivery is too large to store, and `read` adds a function.
  * - `unreadable`: `read` throws.
  * - `snoozing`, `hanging`: the handler snoozes each time, or doesn't return.
  * - `refused`: a trigger refuses its receipt.
@@ -48,6 +50,7 @@ export type Setback = 'fail' | 'snooze' | 'slow' | 'hang' | 'crash';
  * No fix helps a message that is `conflicting` (it has the id of another one) or `filtered` out by the source.
  */
 export type Defect =
+  | 'failing'
   | 'rejected'
   | 'unstorable'
   | 'unreadable'

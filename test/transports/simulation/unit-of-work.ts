@@ -1,25 +1,27 @@
-import type { Statement } from '../../../src/adapter/sql/statement.ts';
 import { systemClock } from '../../../src/core/basics/clock.ts';
 import type { Logger } from '../../../src/core/basics/logger.ts';
 import { ConnectionBudget } from '../../../src/core/loops/connection-budget.ts';
 import { setNodeTimer, sleep } from '../../../src/core/loops/waiting.ts';
+import type { Message } from '../../../src/core/messages/message.ts';
 import type { HandlesMessages } from '../../../src/transports/message-handler.ts';
 import { BatchConsumer } from '../../../src/unit-of-work/batch-consumer.ts';
-import { brokerCall, inboxAccess, type BrokerCall } from '../../../src/unit-of-work/broker-call.ts';
+import { brokerCall, inboxAccess, originalConsume, type BrokerCall } from '../../../src/unit-of-work/broker-call.ts';
 import { MessageConsumer } from '../../../src/unit-of-work/message-consumer.ts';
 import { resolveUnitOfWorkOptions } from '../../../src/unit-of-work/options.ts';
 import type { ReceiptCompletion } from '../../../src/unit-of-work/receipt-completion.ts';
 import type { UnitCall } from '../../../src/unit-of-work/unit-contexts.ts';
+import type { Consumed } from '../../../src/unit-of-work/unit.ts';
 import type { Connections } from './database.ts';
 import type { Setup } from './setup.ts';
 
 /** The `unit` of a simulated callback. */
 export interface Transaction {
   readonly signal: AbortSignal;
-  readonly hasLocks?: boolean;
   /** Stands for the callback's writes. */
   onCommit?: () => void;
 }
+
+export const maxDocumentBytes = 4096;
 
 /** The fencing token of each transaction, by its signal. */
 export const tokens = new WeakMap<AbortSignal, string>();
@@ -35,12 +37,13 @@ export function unitOfWorkOn(
   connections: Connections,
   { poolSize, maxFailures }: Pick<Setup, 'poolSize' | 'maxFailures'>,
   logger: Logger,
+  observe: (message: Message, trying: Promise<Consumed>) => Promise<Consumed> = (_, trying) => trying,
 ): HandlesMessages<never>['unitOfWork'] {
   const options = resolveUnitOfWorkOptions({ maxFailures });
   const driver = { close() {}, reconnect() {} };
   const dependencies = {
     em: { getDriver: () => driver },
-    dialect: { hasOneWriter: false },
+    dialect: { hasOneWriter: false, maxDocumentBytes },
     session: { withAcquireTimeout: () => connections, openCalls: {} },
     budget: new ConnectionBudget({ size: async () => poolSize, isInHandler: () => false }),
     connectionLimit: {},
@@ -54,7 +57,7 @@ export function unitOfWorkOn(
     contexts: { capture: () => [] },
     refuseTransaction() {},
     open: (call: UnitCall, work: Work, signal: AbortSignal, completion: ReceiptCompletion) =>
-      withinLimit(call.timeLimit, completion, transact(connections, call, work, signal, completion)),
+      withinLimit(call.timeLimit, completion, transact(connections, work, signal, completion)),
   } as never;
   const single = new MessageConsumer<never>(dependencies, transactions, options);
   const process = single.process.bind(single);
@@ -63,55 +66,33 @@ export function unitOfWorkOn(
     return process(receipt, call, onFailure);
   };
   const batches = new BatchConsumer<never>(dependencies, transactions, single, options);
+  const consume = (message: Message, consumer: string, work: never, call: { [brokerCall]: BrokerCall }) =>
+    observe(
+      message,
+      Promise.try(() => single.consume(message, consumer, work, undefined, undefined, call[brokerCall])),
+    );
 
   return {
     [inboxAccess]: single.access,
-    consume: async (message: never, consumer: string, work: never, call: { [brokerCall]: BrokerCall }) =>
-      single.consume(message, consumer, work, undefined, undefined, call[brokerCall]),
+    [originalConsume]: consume,
+    consume,
     consumeBatch: async (...args: Parameters<typeof batches.consume>) => batches.consume(...args),
   } as never;
 }
 
-async function transact(
-  connections: Connections,
-  { onBegin, timeLimit }: UnitCall,
-  work: Work,
-  signal: AbortSignal,
-  completion: ReceiptCompletion,
-) {
-  const { tables } = connections;
-  const locks: Array<() => void> = [];
-  const unlock = () => locks.splice(0).forEach(end => end());
-  // Only the insert of a lock's rows has an effect. Other connections never see them, so they don't reach the table.
-  const writeLocks = async ({ sql, params }: Statement) => {
-    await connections.atomically(async () => signal.throwIfAborted());
-    for (const name of sql.includes('insert') ? params.filter(isLockName) : []) {
-      locks.push(await connections.lock(name, signal));
-    }
-  };
-  timeLimit?.controller.signal.addEventListener('abort', unlock);
+async function transact(connections: Connections, work: Work, signal: AbortSignal, completion: ReceiptCompletion) {
+  // The round trip of `BEGIN`.
+  await connections.atomically(async () => signal.throwIfAborted());
+  signal.throwIfAborted();
+  const transaction: Transaction = { signal };
+  await work(transaction);
 
-  try {
-    // The round trip of `BEGIN`.
-    await connections.atomically(async () => signal.throwIfAborted());
-    await onBegin?.({ tables, write: writeLocks } as never, () => false);
+  await connections.atomically(async write => {
     signal.throwIfAborted();
-    const transaction: Transaction = { signal, hasLocks: locks.length > 0 };
-    await work(transaction);
-
-    await connections.atomically(async write => {
-      signal.throwIfAborted();
-      await completion.write({ tables, write } as never);
-      transaction.onCommit?.();
-    });
-    completion.isCommitted = true;
-  } finally {
-    unlock();
-  }
-}
-
-function isLockName(value: unknown): boolean {
-  return typeof value === 'string' && value.length === 64;
+    await completion.write({ tables: connections.tables, write } as never);
+    transaction.onCommit?.();
+  });
+  completion.isCommitted = true;
 }
 
 function withinLimit(limit: UnitCall['timeLimit'], completion: ReceiptCompletion, running: Promise<void>) {

@@ -1,6 +1,7 @@
 import { setImmediate as realImmediate } from 'node:timers';
 
-const epoch = Date.UTC(2030, 0, 1);
+/** Each run begins after the last, because the library numbers a process's arrivals by a time that never goes back. */
+let latestWallTime = Date.UTC(2030, 0, 1);
 /** Far more than any scenario needs, so that only a busy loop reaches it. */
 const maxTimers = 300_000;
 
@@ -33,6 +34,7 @@ export class Timer {
 export class VirtualTime {
   /** In ms since the start. */
   now = 0;
+  readonly #epoch = (Math.ceil(latestWallTime / 1000) + 1) * 1000;
   /** The next one is last. */
   readonly #timers: Timer[] = [];
   #owner: object | null = null;
@@ -78,6 +80,7 @@ export class VirtualTime {
     if (timer === undefined) throw new Error('The script waits, but no timer is left.');
 
     this.now = timer.dueAt;
+    latestWallTime = this.#epoch + this.now;
     this.#owner = timer.owner;
     timer.callback!();
   }
@@ -86,7 +89,7 @@ export class VirtualTime {
     const real = { setTimeout, clearTimeout, setImmediate, clearImmediate, Date, performance };
     const set = (ms: number, callback: () => void) => Object.assign(this.after(ms, callback), { keepsAlive: true });
     const clear = (timer?: Timer) => timer?.cancel();
-    const wallTime = () => epoch + this.now;
+    const wallTime = () => this.#epoch + this.now;
 
     Object.assign(globalThis, {
       setTimeout: (callback: (value: unknown) => void, ms: number, value: unknown) =>

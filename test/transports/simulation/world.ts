@@ -133,10 +133,7 @@ export class World {
   }
 
   discard(sent: Sent): void {
-    if (!this.database.discard(sent)) return;
-
-    this.rules.note(null, `the operator discards ${sent.label}`);
-    this.rules.fateOf(sent).isDiscarded = true;
+    if (this.database.discard(sent)) this.rules.discarded(sent);
   }
 
   /** Stops all replicas, and resolves when they have exited. */
