@@ -9,6 +9,7 @@ import { releasesWithPrograms } from './releases.ts';
 
 /** The samples that a break in the changelog has changed, as `'<release>/<page>#<number>': '<break>'`. */
 const broken: Readonly<Record<string, string>> = {
+  '1.6.0/messages.md#7': 'every consumer stores its dead letters, so `keepDeadLetters` is gone',
   '1.6.0/stores.writing-a-store.md#2': 'every store honours `keep`, so it is no longer an ability',
 };
 
