@@ -137,6 +137,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
   test('keeps the order, and uses up no delivery, while the database is down', async () => {
     await addDurable({ max_deliver: 1 });
     await consume();
+    await eventually(async () => (await durable()).num_waiting > 0);
     proxy.goAway();
     try {
       await publish(named(15, 'a'), 'a');

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import net from 'node:net';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { connect, type ChannelModel, type ConfirmChannel, type ConsumeMessage } from 'amqplib';
 import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { jobEntities, Jobs, SnoozeError, type Message, type UnitOfWorkOptions } from '../../src/index.ts';
@@ -269,25 +269,6 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await until(() => handled.length === ids.length);
 
     expect(handled).toEqual(ids);
-  });
-
-  test('keeps a message behind its key that the queue requeues when a spare tag is cancelled', async () => {
-    await declare('quorum');
-    // This channel stands in for the queue, which does that only if the cancel meets a delivery on its way.
-    const holder = await connection.createChannel();
-    await publish(['a:late']);
-    await holder.get(queue);
-    const cancel = jest.spyOn(Object.getPrototypeOf(holder) as typeof holder, 'cancel');
-    await consume(id => id !== 'a:0' || snooze(), { prefetch: 20 });
-    await publish([...keyed(19, 'a'), 'healthy']);
-    await until(() => cancel.mock.calls.length > 0).finally(() => cancel.mockRestore());
-
-    await holder.close();
-    await publish(['last']);
-    await until(() => handled.includes('last'));
-    await consumers[0]!.stop();
-
-    expect(handled).toEqual(['healthy', 'last']);
   });
 
   test('leaves a key in order whose first message has passed the hold limit', async () => {

@@ -59,14 +59,15 @@ for (const broker of topicServers) {
         expect(queue.troubles()).toEqual([]);
       });
 
-      test('invalid content is dead-lettered without a retry, and the log names the field', async () => {
+      test('invalid content is dead-lettered without a retry and holds its key, and the log names the field', async () => {
         const queue = await openQueue(server, host);
         const invalid = { id: `invalid-${queues}`, name: 'order.placed', version: '1', content: '{"orderId":"1"}' };
         await queue.consume(placed, paid);
 
         await queue.send([invalid, paid.create({ orderId: 1 })], { key: 'order:1' });
+        await queue.send([paid.create({ orderId: 2 })]);
 
-        expect(await queue.handled(1)).toEqual({ 1: ['order.paid@1'] });
+        expect(await queue.handled(1)).toEqual({ 2: ['order.paid@1'] });
         expect(JSON.parse(await eventually(() => queue.deadLetters[0]))).toEqual(invalid);
         expect(queue.troubles()).toEqual(['message_rejected']);
         expect(await queue.errorOf('message_rejected', invalid)).toContain('orderId');
