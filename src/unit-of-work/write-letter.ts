@@ -62,7 +62,8 @@ export async function writeLetter(run: Run, tables: Tables, write: LetterWrite):
 function stateFor({ letter, reason, now }: LetterWrite) {
   if (reason === 'waiting') return { state: 'queued', token: waitingToken, due_at: now } as const;
 
-  const holds = reason === 'found_dead' ? mayBeInTurn(letter) : reason !== 'given_up';
+  // A letter without a key is overtaken, so it must hold none that a corrected `read` or `key` gives it later.
+  const holds = letter.isOrdered && (reason === 'found_dead' ? mayBeInTurn(letter) : reason !== 'given_up');
   return { state: 'stored', token: holds ? letterTokens.holds : null } as const;
 }
 

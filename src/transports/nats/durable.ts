@@ -31,6 +31,12 @@ export class Durable {
     return Math.min(ackWait, ...backoff.filter(ns => ns > 0)) / 1e6;
   }
 
+  /** The longest such time. */
+  get longestAckWaitMs(): number {
+    const { ack_wait: ackWait = defaultAckWaitNs, backoff = [] } = this.config;
+    return Math.max(ackWait, ...backoff) / 1e6;
+  }
+
   /** Whether the server gives up on a message after this many deliveries. */
   isLastDelivery(count: number): boolean {
     const { max_deliver: maxDeliver = -1 } = this.config;

@@ -86,7 +86,7 @@ export class Handover {
       const pending = (await durable.refresh())?.num_ack_pending ?? Infinity;
       // Only a message that was unanswered both before and after the server has counted is surely in its count.
       const own = new Set(before.flatMap(message => (unanswered.has(message) ? message.seq : [])));
-      const isOverdue = performance.now() > since + durable.ackWaitMs + graceMs;
+      const isOverdue = performance.now() > since + durable.longestAckWaitMs + graceMs;
       if (closing.aborted) return;
       if (since === gap.since && (pending <= own.size || isOverdue)) return this.#passOn();
 
