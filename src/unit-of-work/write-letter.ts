@@ -3,8 +3,9 @@ import { changeContent, insertContent, parkWaiting, readStored, waitingToken } f
 import type { Run } from '../adapter/sql/statement.ts';
 import type { Tables } from '../adapter/sql/tables.ts';
 import type { Micros } from '../core/basics/clock.ts';
+import { laneOf } from '../core/messages/dead-letter-document.ts';
 import type { DeadLetter, StoreReason } from './broker-call.ts';
-import { laneOf, placeIn, withPlace } from './dead-letter-format.ts';
+import { placeIn, withPlace } from './dead-letter-format.ts';
 import { insertIntoOrder } from './dead-letter-order.ts';
 
 interface LetterWrite {

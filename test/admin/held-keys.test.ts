@@ -140,6 +140,13 @@ forEachDriver(driver => {
       expect(await problems()).toContain('messages_stalled');
     });
 
+    test('lists a key whose next message has snoozed for hours', async () => {
+      await addWaiting('order:42', ['shipped', 'returned'], { first });
+      await execute(`update durable_inbox_content set due_at = ? where message_id = 'shipped'`, [on.clock.now() + 6 * 3.6e9]); // prettier-ignore
+
+      expect(await heldKeys()).toMatchObject([{ key: 'order:42', holderId: null, nextId: 'shipped' }]);
+    });
+
     test("doesn't list a key while a consumer has claimed its message, or is between two", async () => {
       await addWaiting('order:42', ['shipped', 'returned'], { first });
       await claim('shipped');

@@ -64,11 +64,12 @@ export function holdersOf(t: Tables, keys: readonly KeyRow[]) {
   return unionAll(keys.map(holderOf));
 }
 
-/** Has a row for each key whose next message has been claimed, requested or scheduled for a time after `since`. */
-export function activeKeys(t: Tables, keys: readonly KeyRow[], since: Micros) {
+/** Has a row for each key whose next message has been claimed, requested or scheduled for a time in this period. */
+export function activeKeys(t: Tables, keys: readonly KeyRow[], since: Micros, until: Micros) {
   const firstOf = (key: KeyRow, state: 'queued' | 'running') => sql<Pick<KeyRow, 'consumer' | 'ordering_key'>>`
     select consumer, ordering_key
-    from (select consumer, ordering_key, due_at ${inOrder(t, key, state)} limit 1) as head where due_at >= ${since}
+    from (select consumer, ordering_key, due_at ${inOrder(t, key, state)} limit 1) as head
+    where due_at between ${since} and ${until}
   `;
 
   return unionAll(keys.flatMap(key => [firstOf(key, 'queued'), firstOf(key, 'running')]));

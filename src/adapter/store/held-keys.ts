@@ -19,6 +19,8 @@ import type { StoreDeps } from './store-deps.ts';
 import { canReadContent, keyOf, originalKeys } from './stored-content.ts';
 
 const maxListed = 100;
+/** A message that is due later than this, as after a long snooze, holds up its key as a dead letter would. */
+const longestDelayMicros = 30 * 60 * 1e6;
 
 /** A key that may be held. `due_at` is set if messages wait for it. */
 type Candidate = KeyRow & { readonly due_at?: number };
@@ -68,7 +70,7 @@ async function heldAmong(deps: StoreDeps, candidates: readonly Candidate[], over
 
 async function stalledAmong({ session, clock }: StoreDeps, overdue: readonly Candidate[], since: Micros) {
   const { tables, read } = session;
-  const active = byKey(await read(activeKeys(tables, overdue, since)));
+  const active = byKey(await read(activeKeys(tables, overdue, since, clock.now() + longestDelayMicros)));
   const idle = overdue.filter(each => !active.has(idOf(each)));
   const stalled: Candidate[] = [];
 

@@ -1,4 +1,3 @@
-import { holdingStates } from '../../core/job/states.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { cancelOrWithdraw, pendingMembers, stepsOf } from '../../admin/operator/queries/job.ts';
 import {
@@ -92,7 +91,7 @@ const cancel: Change = {
   summary: 'Cancels unfinished or interrupted jobs.',
   options: { because: { value: 'TEXT', summary: 'The reason, which is stored with the job.' } },
   examples: ["cancel order-77:charge --because 'wrong month'", 'cancel --name report.build --state queued'],
-  states: holdingStates,
+  states: [...activeStates, 'interrupted'],
   defaultStates: activeStates,
   previewText: 'would be cancelled',
   changeOne: (jobs, id, { actor, values }) => cancelOrWithdraw(jobs, id, { actor, ...cancelReasonOf(values) }),

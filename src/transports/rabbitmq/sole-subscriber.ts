@@ -1,5 +1,5 @@
 import { sleep } from '../../core/loops/waiting.ts';
-import { standbyPollMs, type ReceiverLease } from '../held/receiver-lease.ts';
+import { standbyPollMs, type ReceiverLease } from '../receiver-lease.ts';
 import type { Intake } from '../source.ts';
 
 interface SoleSubscriberParts {

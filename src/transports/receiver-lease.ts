@@ -1,5 +1,5 @@
-import { settlesWithin, sleep } from '../../core/loops/waiting.ts';
-import type { LeaseAccess } from '../../unit-of-work/broker-call.ts';
+import { settlesWithin, sleep } from '../core/loops/waiting.ts';
+import type { LeaseAccess } from '../unit-of-work/broker-call.ts';
 
 const leaseMs = 20_000;
 /** The rest of the lease allows for clocks that differ. */
