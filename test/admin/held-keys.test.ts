@@ -22,7 +22,7 @@ forEachDriver(driver => {
     await addWaiting(key, waiting, { first });
   };
   const claim = (id: string) =>
-    execute(`update durable_inbox_content set state = 'running', due_at = ? where message_id = ?`, [on.clock.now() + 6e7, id]); // prettier-ignore
+    execute(`update durable_inbox_content set state = 'running', token = 'claim', due_at = ? where message_id = ?`, [on.clock.now() + 6e7, id]); // prettier-ignore
 
   beforeEach(() => {
     on.clock.advance(7_200_000);
@@ -42,6 +42,19 @@ forEachDriver(driver => {
       expect(await problems()).toEqual(['messages_held', 'messages_dead_lettered']);
       expect(await inbox.replay('returned', 'billing')).toBe('not_dead_lettered');
       expect(await inbox.get('returned', 'billing')).toMatchObject({ isWaiting: true, isReplaying: false });
+    });
+
+    test('is none of those either if it was tried before its key was held', async () => {
+      await hold();
+      await execute(
+        `update durable_inbox_message set state = 'processing', token = 't', lease_until = ?, failure_count = 3,
+         last_error = 'Error' where message_id = 'returned'`,
+        [first * 1e6],
+      );
+
+      expect(await on.jobs.inbox.summarize()).toMatchObject({ failing: { count: 0 }, replays: [] });
+      expect(await problems()).toEqual(['messages_held', 'messages_dead_lettered']);
+      expect(await on.jobs.inbox.discard({ keys: ['order:42'] }, all)).toEqual({ matched: 1, affected: 1 });
     });
 
     test("doesn't make a new replay look old, or hide an overdue one", async () => {
@@ -146,7 +159,7 @@ forEachDriver(driver => {
       expect(await heldKeys()).toEqual([]);
 
       await execute(`delete from durable_inbox_content where message_id = 'shipped'`);
-      await execute(`update durable_inbox_message set state = 'processed', next_attempt_at = null, finished_at = ? where message_id = 'shipped'`, [on.clock.now()]); // prettier-ignore
+      await execute(`update durable_inbox_message set state = 'processed', finished_at = ? where message_id = 'shipped'`, [on.clock.now()]); // prettier-ignore
       expect(await heldKeys()).toEqual([]);
     });
   });

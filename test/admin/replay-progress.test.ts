@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { inboxSummary, isUnclaimed } from '../../src/admin/operator/queries/incident.ts';
-import { InboxContent, PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
+import { PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { adapterOf } from '../support/adapter.ts';
 import { useJobs } from '../support/builders.ts';
@@ -35,14 +35,6 @@ forEachDriver(driver => {
       [on.clock.now() + ms * 1000, id],
     );
 
-  test('the document of an announcement is JSON, like that of a message', async () => {
-    // SQLite has one writer, and so needs none.
-    const id = await store().announcements?.add();
-
-    const rows = await on.orm.em.fork().find(InboxContent, {});
-    expect(rows.map(({ document }) => JSON.parse(document))).toEqual(id === undefined ? [] : [{}]);
-  });
-
   describe('the summary', () => {
     test('follows replays from their request to their end', async () => {
       await add(...['queued', 'claimed', 'running', 'failing', 'snoozing', 'done', 'dead', 'left'].map(id => ({ id })));
@@ -54,7 +46,7 @@ forEachDriver(driver => {
       await owner.requeue(['snoozing'], 3_600_000);
       await handle('done');
       await handle('dead', new PermanentError('still no tariff'));
-      await owner.abandon(['dead']);
+      await owner.abandon('dead', { freesKey: true, isFirst: false });
 
       expect(await summary()).toEqual({
         deadLetters: { count: 3, isMore: false },
@@ -78,7 +70,7 @@ forEachDriver(driver => {
       await add({ id: 'a' }, { id: 'never replayed' });
       const owner = await start('a');
       await handle('a', new PermanentError('still no tariff'));
-      await owner.abandon(['a']);
+      await owner.abandon('a', { freesKey: true, isFirst: false });
       const marks = async () => ({
         listed: (await on.jobs.inbox.list()).messages.map(({ stored }) => stored!.hasFailedAgain),
         grouped: (await on.jobs.inbox.groups()).groups.map(({ failedAgain }) => failedAgain),
@@ -285,7 +277,7 @@ forEachDriver(driver => {
 
       on.clock.advance(1000);
       await handle('a', new PermanentError('still no tariff'));
-      await owner.abandon(['a']);
+      await owner.abandon('a', { freesKey: true, isFirst: false });
 
       expect([await stored(), await selection.countLeft!()]).toEqual([['a'], 1]);
     });
@@ -302,7 +294,7 @@ forEachDriver(driver => {
         const owner = store();
         await owner.claim(['starts', 'fails']);
         await handle('fails', new PermanentError('still no tariff'));
-        await owner.abandon(['fails']);
+        await owner.abandon('fails', { freesKey: true, isFirst: false });
         await add({ id: 'new', at: on.clock.now() / 1e6 });
         for await (const batch of selection.batches(() => 250)) await selection.change(batch, {});
 

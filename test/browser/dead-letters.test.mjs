@@ -35,7 +35,7 @@ test(
       const manager = await jetstreamManager(client);
       await manager.streams.add({ name: 'events', subjects: ['order.*'] });
       await manager.consumers.add('events', { durable_name: 'billing', ack_policy: 'explicit' });
-      const source = { stream: 'events', durable: 'billing', maxFailures: 0 };
+      const source = { stream: 'events', durable: 'billing' };
       consumer = await broker.consume(jobs, source, async (_, { id }) => {
         if (id === 'h-1') throw new Error('no such account');
         if (!isFixed) throw new PermanentError('unknown currency');

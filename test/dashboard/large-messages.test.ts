@@ -141,7 +141,7 @@ forEachDriver(driver => {
     expect((await on.jobs.inbox.list()).messages[0]!.stored!.key).toBe(key);
 
     const message = { id: 'm-1', name: 'order.paid', version: '1', content: large };
-    await execute('update durable_inbox_content set document = ?', [documentOf({ message, key }, Infinity)]);
+    await execute('update durable_inbox_content set document = ?', [documentOf({ message, key }, false, Infinity)]);
     expect(await read({ ...list, key })).toContain('m-1');
     expect(longestRead()).toBe(250_000);
     expect((await on.jobs.inbox.list()).messages[0]!.stored!.key).toBe(key);

@@ -1,8 +1,8 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { HeldKeyFilter } from '../../core/contracts/messages.ts';
 import { oneOf } from './conditions.ts';
-import { isHolding, isListed, isReceiptOfContent, isWaiting, storedKey } from './inbox-content.ts';
-import { discardedByOperator, newestOf, ofReceipt } from './inbox-dead-letters.ts';
+import { isHolding, isListed, isReceiptOfContent, storedKey } from './inbox-content.ts';
+import { discardedByOperator, newestOf, ofReceipt, waitsForKey } from './inbox-dead-letters.ts';
 import { Raw, sql, type Statement } from './statement.ts';
 import { unionAll } from './syntax.ts';
 import type { Numeric, TableRow } from './table-rows.ts';
@@ -18,13 +18,13 @@ export type KeyRow = TableRow<'content', 'message_id' | 'consumer' | 'source'> &
 export function dueWaitingMessages(t: Tables, consumer: string, { keys }: HeldKeyFilter) {
   return sql<KeyRow & { readonly due_at: Numeric }>`
     select message_id, consumer, source, ordering_key, due_at from (
-      select message_id, consumer, source, ordering_key, due_at
+      select message_id, consumer, source, ordering_key, due_at, token
       from ${t.content} ${t.syntax.useIndex('durable_inbox_content_due')}
       where consumer = ${consumer} and due_at is not null
       order by due_at limit ${t.syntax.limit(maxExamined)}
     ) as c
     where ordering_key is not null ${oneOf(sql`ordering_key`, keys?.map(storedKey))}
-      and ${ofReceipt(t, sql`1`, isWaiting)} is not null
+      and ${ofReceipt(t, sql`1`, waitsForKey)} is not null
     order by due_at
   `;
 }

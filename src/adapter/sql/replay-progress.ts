@@ -2,7 +2,14 @@ import type { Micros } from '../../core/basics/clock.ts';
 import type { DeadLetterBatch, InboxFilter } from '../../core/contracts/messages.ts';
 import { oneOf } from './conditions.ts';
 import { isContentOf, isWaiting, storedKey, withIds } from './inbox-content.ts';
-import { contentMeets, discardWhere, errorHead, ofReceipt, receiptConditions } from './inbox-dead-letters.ts';
+import {
+  contentMeets,
+  discardWhere,
+  errorHead,
+  ofReceipt,
+  receiptConditions,
+  waitsForKey,
+} from './inbox-dead-letters.ts';
 import { sql, type Statement } from './statement.ts';
 import type { Numeric, TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -15,7 +22,7 @@ export type ReplayPhase = 'queued' | 'running' | 'retrying';
  */
 export function replayPhases(t: Tables, consumer: string, now: Micros, limit: number) {
   const phase = sql`case
-    when r.state = 'processed' or ${isWaiting} then null
+    when r.state = 'processed' or ${waitsForKey} then null
     when r.finished_at is not null or (c.state = 'queued' and c.due_at <= ${now}) then 'queued'
     when ${isLeased(now)} then 'running'
     when r.failure_count > 0 or r.next_attempt_at > ${now} then 'retrying'
@@ -41,7 +48,7 @@ function isClaimed(now: Micros): Statement {
   return sql`(c.state = 'running' and c.due_at > ${now})`;
 }
 
-const contentColumns = sql`message_id, consumer, source, state, due_at`;
+const contentColumns = sql`message_id, consumer, token, source, state, due_at`;
 
 function dueLast({ content, syntax }: Tables, consumer: string, limit: number): Statement {
   return sql`
@@ -71,7 +78,7 @@ export function startedReplays(t: Tables, filter: InboxFilter, consumer: string,
     select message_id, consumer, ${ofReceipt(t, sql`r.received_at`)} as received_at,
       ${ofReceipt(t, errorHead, sql`r.failure_count = 0`)} as error, ${ofReceipt(t, isRunning)} as is_running
     from (${candidates}) as c
-    where ${ofReceipt(t, sql`1`, isStarted(filter))} is not null
+    where ${ofReceipt(t, sql`1`, sql`${isStarted(filter)} and not ${waitsForKey}`)} is not null
     order by received_at, message_id
   `;
 }
@@ -80,7 +87,7 @@ export function startedReplays(t: Tables, filter: InboxFilter, consumer: string,
 export function requestedReplays(t: Tables, filter: InboxFilter, consumer: string) {
   return sql<TableRow<'content', 'message_id' | 'consumer'>>`
     select message_id, consumer from (${candidatesOf(t, filter, consumer)}) as c
-    where due_at is not null and ${ofReceipt(t, sql`1`, sql`not ${isWaiting}`)} is not null
+    where due_at is not null and ${ofReceipt(t, sql`1`, sql`not ${waitsForKey}`)} is not null
   `;
 }
 

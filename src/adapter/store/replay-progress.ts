@@ -3,7 +3,7 @@ import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { InboxScope } from '../../core/contracts/messages.ts';
 import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/internal-api/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { countListed, overdueConsumers } from '../sql/inbox-dead-letters.ts';
+import { countListed, overdueConsumers, withoutWaiting } from '../sql/inbox-dead-letters.ts';
 import { discardedError } from '../sql/inbox.ts';
 import {
   countFailing,
@@ -56,7 +56,8 @@ export async function summaryOf(deps: StoreDeps): Promise<InboxSummary | null> {
 async function unfinishedOf({ dialect, clock }: StoreDeps, { tables, read }: Session, hasContent: boolean) {
   const isMore = (await read(partEnd(tables, allReceipts, null, maxCounted))).length > 0;
   const examined = isMore ? dialect.recentReceipts(tables) : rangePart(tables, allReceipts, null, null);
-  const [row] = await read(countFailing(tables, examined, hasContent, clock.now(), maxCounted));
+  const unfinished = hasContent ? withoutWaiting(tables, examined) : examined;
+  const [row] = await read(countFailing(tables, unfinished, hasContent, clock.now(), maxCounted));
 
   return {
     failing: { count: Number(row!.failing), isMore },

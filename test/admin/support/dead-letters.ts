@@ -1,5 +1,6 @@
 import { beforeEach } from '@jest/globals';
 import { letterTokens, storedKey } from '../../../src/adapter/sql/inbox-content.ts';
+import { waitingToken } from '../../../src/adapter/sql/replays.ts';
 import { sha256 } from '../../../src/core/basics/text.ts';
 import {
   type MessageMatches,
@@ -71,12 +72,15 @@ export function useDeadLetters(on: TestJobs) {
           ...receiptRow(each),
           ...open,
           received_at: at(index),
-          next_attempt_at: at(index),
         })),
       );
       await insert(
         'durable_inbox_content',
-        all.map((each, index) => ({ ...contentRow(each), due_at: index === all.length - 1 ? at(index) : null })),
+        all.map((each, index) => ({
+          ...contentRow(each),
+          token: waitingToken,
+          due_at: index === all.length - 1 ? at(index) : null,
+        })),
       );
     },
     /** The ids of the content rows, or of those in one state. */
