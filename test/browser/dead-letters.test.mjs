@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
-import { PermanentError } from '../../src/index.ts';
+import { Jobs, PermanentError } from '../../src/index.ts';
 import { nats } from '../../src/transports/nats/index.ts';
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { until } from '../support/until.ts';
@@ -20,7 +20,8 @@ test(
   "an operator reads another service's failed message, and repairs a bad deployment",
   { ...options, skip },
   async t => {
-    const { address, jobs } = await openEmptySite(t, { mayReadMessages: true });
+    const { address, orm } = await openEmptySite(t, { mayReadMessages: true });
+    const jobs = new Jobs({ orm, unitOfWork: { maxFailures: 0 } });
     const server = await NatsServer.start(programs);
     const client = await connect({ servers: server.url });
     const broker = nats({

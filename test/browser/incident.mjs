@@ -57,7 +57,9 @@ export async function openIncident(test) {
     });
   });
   await broker.publish(messages, new AbortController().signal);
-  const stored = async () => (await orm.em.fork().execute('select count(*) as n from durable_inbox_content'))[0].n;
+  // The rows without a consumer are leases.
+  const count = `select count(*) as n from durable_inbox_content where consumer <> ''`;
+  const stored = async () => (await orm.em.fork().execute(count))[0].n;
   await until(async () => (await stored()) === messages.length);
 
   return { address, jobs, orm, errors, handled, stored };

@@ -4,6 +4,7 @@ import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/inde
 import { messageReport } from '../../src/admin/operator/queries/messages.ts';
 import { redactedContent, redactedHead } from '../../src/admin/operator/redaction/message-content.ts';
 import { withoutPossibleValues } from '../../src/admin/operator/redaction/possible-values.ts';
+import type { DeadLetter } from '../../src/unit-of-work/broker-call.ts';
 import { documentOf } from '../../src/unit-of-work/dead-letter-format.ts';
 import { useDeadLetters } from '../admin/support/dead-letters.ts';
 import { useJobs } from '../support/builders.ts';
@@ -141,7 +142,9 @@ forEachDriver(driver => {
     expect((await on.jobs.inbox.list()).messages[0]!.stored!.key).toBe(key);
 
     const message = { id: 'm-1', name: 'order.paid', version: '1', content: large };
-    await execute('update durable_inbox_content set document = ?', [documentOf({ message, key }, false, Infinity)]);
+    await execute('update durable_inbox_content set document = ?', [
+      documentOf({ message, key } as DeadLetter, false, Infinity),
+    ]);
     expect(await read({ ...list, key })).toContain('m-1');
     expect(longestRead()).toBe(250_000);
     expect((await on.jobs.inbox.list()).messages[0]!.stored!.key).toBe(key);
