@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
-import { PermanentError } from '../../src/index.ts';
+import { Jobs, PermanentError } from '../../src/index.ts';
 import { nats } from '../../src/transports/nats/index.ts';
 import { NatsServer } from '../brokers/support/nats-server.ts';
 import { until } from '../support/until.ts';
@@ -20,7 +20,8 @@ test(
   "an operator reads another service's failed message, and repairs a bad deployment",
   { ...options, skip },
   async t => {
-    const { address, jobs } = await openEmptySite(t, { mayReadMessages: true });
+    const { address, orm } = await openEmptySite(t, { mayReadMessages: true });
+    const jobs = new Jobs({ orm, unitOfWork: { maxFailures: 0 } });
     const server = await NatsServer.start(programs);
     const client = await connect({ servers: server.url });
     const broker = nats({
@@ -35,7 +36,7 @@ test(
       const manager = await jetstreamManager(client);
       await manager.streams.add({ name: 'events', subjects: ['order.*'] });
       await manager.consumers.add('events', { durable_name: 'billing', ack_policy: 'explicit' });
-      const source = { stream: 'events', durable: 'billing', maxFailures: 0 };
+      const source = { stream: 'events', durable: 'billing' };
       consumer = await broker.consume(jobs, source, async (_, { id }) => {
         if (id === 'h-1') throw new Error('no such account');
         if (!isFixed) throw new PermanentError('unknown currency');
