@@ -41,7 +41,7 @@ const liveWorkloads = [
 /** The larger one comes first, because the code that V8 compiles meanwhile would otherwise count as growth. */
 const heapSizes = [scaled(20_000), scaled(2000)];
 const goal = 0.5;
-const liveGoal = 0.6;
+const liveGoals = { idle: 0.9, full: 0.6 };
 /** Less than the ids of the further dead letters would take. */
 const maxHeapGrowthMiB = 0.75;
 
@@ -94,35 +94,29 @@ async function play(rig, { count, keys }) {
   return playRounds(sides, [side => side()], played => played < rounds);
 }
 
-/** An idle replay shows what the key locks cost. At full speed, replays also take their share of the slots and the CPU. */
+/** An idle replay must not slow the messages of other keys. At full speed, replays also take their share of the slots and the CPU. */
 async function measureDuringReplay() {
   const rows = [];
   for (const { title, hasBatches, ...workload } of liveWorkloads) {
     const setup = { broker: brokers.at(-1), hasBatches };
     const [usual, idle, full] = await withRig(server, library, setup, rig => playDuringReplay(rig, workload));
 
-    for (const [beside, { live, replay }] of Object.entries({
-      'one idle replay': idle,
-      'replays at full speed': full,
-    })) {
+    for (const [beside, { live, replay }, liveGoal] of [
+      ['one idle replay', idle, liveGoals.idle],
+      ['replays at full speed', full, liveGoals.full],
+    ]) {
       const shares = pairedRatios(live, usual.live);
       rows.push([
         `${title}, beside ${beside}`,
         ...[usual.live, live].map(series => format(median(series))),
         quartiles(shares),
-        median(shares) >= liveGoal ? 'reached' : 'missed',
+        `${liveGoal}: ${median(shares) >= liveGoal ? 'reached' : 'missed'}`,
         replay ? format(median(replay)) : '',
       ]);
       console.error(rows.at(-1).join(', '));
     }
   }
-  const head = [
-    'usual live',
-    'live during the replay',
-    'share of the usual',
-    `goal of ${liveGoal}`,
-    'replayed meanwhile',
-  ];
+  const head = ['usual live', 'live during the replay', 'share of the usual', 'goal', 'replayed meanwhile'];
   console.log(`${table(['Messages per second', ...head], rows, 1)}\n`);
 }
 

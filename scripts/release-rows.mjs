@@ -36,7 +36,7 @@ export async function fill(orm) {
   await awaitSome(submit);
   await claimAndDie(jobs, submit);
   await relayMessages(jobs, orm);
-  await keepDeadLetters(jobs);
+  await storeDeadLetters(jobs);
   await exchangeMessages(jobs);
 }
 
@@ -145,8 +145,11 @@ async function crash(jobs, submit, queue, options) {
   await jobs.store.progress(running.map(attempt => ({ ...attempt, value: 25, message: 'at work …' })));
 }
 
-/** Dead letters that are stored, waiting for their replay, and unreadable. On NATS, their `ordinal` isn't a time. */
-async function keepDeadLetters(jobs) {
+/**
+ * Dead letters that are stored, waiting for their replay, and unreadable, and a message that waits for the key of the
+ * unreadable one. On NATS, their `ordinal` isn't a time.
+ */
+async function storeDeadLetters(jobs) {
   const { find, start } = rawServers.find(({ title }) => title === 'NATS');
   const server = await start(find());
   const queue = await server.declare('billing');
@@ -155,18 +158,21 @@ async function keepDeadLetters(jobs) {
     const content = JSON.stringify({ order: `${id} ü` });
     await queue.send(JSON.stringify({ id, name: 'order.paid', version: '1', content }), headers);
   }
-  await queue.send('{}');
+  const held = { 'ordering-key': 'order:2' };
+  await queue.send('{}', held);
+  await queue.send(JSON.stringify({ id: 'waiting', name: 'order.paid', version: '1', content: '{}' }), held);
 
   const read = delivery => ({ ...delivery.json(), tenant: Buffer.from('acme') });
   const broker = nats({ connection: { servers: server.url }, logger: silent });
-  const consumer = await broker.consume(jobs, { ...queue.source, read, keepDeadLetters: true }, () => {
+  const consumer = await broker.consume(jobs, { ...queue.source, read }, () => {
     throw new PermanentError('no such order');
   });
   await until(() => queue.rejected() === 3);
+  await until(async () => (await jobs.inbox.heldKeys()).keys[0]?.waiting.count === 1);
   await consumer.stop();
   await broker.close();
   await server.stop();
-  await jobs.inbox.replay('replaying', 'billing');
+  await jobs.inbox.replay('replaying', 'billing', { outOfOrder: true });
 }
 
 /** Receipts in each state, and messages that wait for a relay. */

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { withoutReplayNotice } from '../../test/support/replay-notice.ts';
 import { inFreshDatabase } from '../database/databases.mjs';
 import { openApplication, purchase, Purchase } from '../host/application.mjs';
 import { range } from '../measure/numbers.mjs';
@@ -7,6 +6,7 @@ import { range } from '../measure/numbers.mjs';
 const logger = { info() {}, warn() {}, error: console.error };
 const publishSize = 500;
 const deadPrefix = 'dead-';
+const noLeases = { consumer: { $ne: '' } };
 const content = JSON.stringify('x'.repeat(298));
 
 /** Calls `work` with a rig on a fresh database and an empty queue. @throws if effects are missing or content is left */
@@ -41,8 +41,7 @@ class Rig {
   constructor(library, orm, opened, hasBatches) {
     this.#library = library;
     this.#orm = orm;
-    // No rate includes the delay before ordered replays, and there is no other replica to wait for.
-    this.#jobs = withoutReplayNotice(new library.Jobs({ orm, logger }));
+    this.#jobs = new library.Jobs({ orm, logger });
     this.#opened = opened;
     this.#hasBatches = hasBatches;
   }
@@ -63,7 +62,7 @@ class Rig {
   }
 
   async request(count) {
-    const { affected } = await this.#jobs.inbox.replayAll({}, { limit: 'all' });
+    const { affected } = await this.#jobs.inbox.replayAll({}, { limit: 'all', outOfOrder: true });
     if (affected !== count) throw new Error(`${affected} of ${count} dead letters were stored.`);
   }
 
@@ -71,16 +70,16 @@ class Rig {
     return this.#consume(count, onMessage);
   }
 
-  /** Live messages beside replays of the same keys, which run as fast as they can. */
+  /** Live messages beside replays that run as fast as they can. They have other keys, or the live ones would wait. */
   async liveBesideReplays(count, keys, letters) {
-    await this.store(letters, keys);
+    await this.store(letters, keys, 'replayed');
     await this.request(letters);
     await this.#publish(count, keys);
 
     return this.#consumeBoth({ live: count, replay: letters }, () => {});
   }
 
-  /** Live messages beside one replay of another key, which does no work but keeps the locks on until they have ended. */
+  /** Live messages beside one replay of another key, which does no work until they have ended. */
   async liveBesideIdleReplay(count, keys) {
     await this.store(1, 1, 'idle');
     await this.request(1);
@@ -92,7 +91,7 @@ class Rig {
 
   async check() {
     const em = this.#orm.em.fork();
-    const [effects, left] = [await em.count(Purchase), await em.count(this.#library.InboxContent)];
+    const [effects, left] = [await em.count(Purchase), await em.count(this.#library.InboxContent, noLeases)];
     if (effects !== this.#published || left > 0) {
       throw new Error(`${this.#published} messages had ${effects} effects, and ${left} are still stored.`);
     }
@@ -155,11 +154,12 @@ class Rig {
     const handleAll = async (unit, messages) => {
       for (const message of messages) await handle(unit, message);
     };
+    // The header supplies the keys. A definition without one would let replicas compete, unlike the single handler.
     const handler = hasBatches
-      ? messageBatchHandler(defineMessage()({ name: 'bench', key: null }), {}, handleAll)
+      ? messageBatchHandler(defineMessage()({ name: 'bench', key: () => 'order' }), {}, handleAll)
       : async (unit, message) => handle(unit, message);
 
-    return transport.consume(this.#jobs, { ...source, keepDeadLetters: true }, handler);
+    return transport.consume(this.#jobs, source, handler);
   }
 }
 

@@ -17,7 +17,7 @@ export async function startWarehouse(jobs: Jobs, broker: ReturnType<typeof nats>
     await job.transactionalStep('ship', async em => void em.persist(new LedgerEntry(orderId, 'shipped')));
   });
 
-  const source = { stream: 'warehouse', durable: 'warehouse', keepDeadLetters: true };
+  const source = { stream: 'warehouse', durable: 'warehouse' };
   // The job commits with the message's receipt, so a redelivery stages no second job.
   const consumer = await broker.consume(jobs, source, async (unit, message) => {
     await unit.stage(fulfil.createFromJson(message.content));

@@ -12,6 +12,7 @@ import { createOrm, dbNameOf, drivers, dropOrm, serverUrl, type Driver, type Tes
 const [orders, steps] = [1000, 10];
 const total = orders * steps;
 const queue = 'billing';
+const letters = `durable_inbox_content where consumer = '${queue}'`;
 const patienceMs = 900_000;
 const cleanups: Array<() => unknown> = [];
 
@@ -24,7 +25,7 @@ afterEach(async () => {
 for (const broker of topicServers) {
   describeWith(broker.program, broker.find() !== null)(`10,000 dead letters of 1,000 keys from ${broker.title}`, () => {
     test.each(drivers)(
-      'on %s, one command replays each once and each key in order, although one of three replicas is killed',
+      'on %s, one command replays each once and each key in order, although the replica that receives is killed',
       async driver => {
         const server = await broker.start(broker.find()!);
         cleanups.push(() => server.stop());
@@ -32,28 +33,28 @@ for (const broker of topicServers) {
         const orm = await createDatabase(driver);
         const start = (modes: string[]) => Promise.all(modes.map(mode => replica(driver, orm, server.url, mode)));
 
-        // Competing consumers of RabbitMQ would store a key's messages in the order of their arrival.
-        const broken = await start(broker.title === 'NATS' ? ['broken', 'broken', 'broken'] : ['broken']);
+        const broken = await start(['broken', 'broken', 'broken']);
         await publish(server.url);
         await eventually(() => binding.deadLetters.length >= total, patienceMs);
-        expect(await count(orm, 'durable_inbox_content')).toBe(total);
+        expect(await count(orm, letters)).toBe(total);
         await Promise.all(broken.map(child => child.kill()));
 
-        const [doomed, ...survivors] = await start(['doomed', 'fixed', 'fixed']);
+        const [doomed] = await start(['doomed']);
         const { code, out, err } = await runCommand(driver, orm, [
           'messages',
           'replay',
           '--consumer',
           queue,
+          '--out-of-order',
           '--yes',
           '--json',
         ]);
         if (code !== 0) throw new Error(`The command exited with ${code}: ${err}`);
         expect(JSON.parse(out)).toMatchObject({ matched: total, queued: total });
-        await eventually(
-          () => delay(500).then(async () => (await count(orm, 'durable_inbox_content')) === 0),
-          patienceMs,
-        );
+        // Only the replica that receives runs replays, so the others start once the doomed one does.
+        await eventually(async () => (await count(orm, 'effect')) > 0, patienceMs);
+        const survivors = await start(['fixed', 'fixed']);
+        await eventually(() => delay(500).then(async () => (await count(orm, letters)) === 0), patienceMs);
 
         expect(doomed!.process.signalCode).toBe('SIGKILL');
         expect(survivors.map(child => [child.process.exitCode, child.stderr()])).toEqual([
@@ -65,7 +66,7 @@ for (const broker of topicServers) {
           messages: await count(orm, '(select distinct order_id, step from effect) e'),
           outOfOrder: await count(orm, 'effect where earlier <> step'),
           replicas: await count(orm, '(select distinct pid from effect) e'),
-        }).toEqual({ effects: total, messages: total, outOfOrder: 0, replicas: 3 });
+        }).toEqual({ effects: total, messages: total, outOfOrder: 0, replicas: 2 });
         expect((await new Jobs({ orm }).inbox.list()).messages).toEqual([]);
       },
       2 * patienceMs,
@@ -91,7 +92,7 @@ async function replica(driver: Driver, orm: TestOrm, url: string, mode: string) 
   return child;
 }
 
-/** An order's messages are neighbours, so that replicas compete for them. Their ids sort newest first. */
+/** An order's messages are neighbours, so that they are due together. Their ids sort newest first. */
 async function publish(url: string): Promise<void> {
   const sender = brokerAt(url);
   const metadata = { destination: 'order.changed', correlationId: null, traceParent: null, traceState: null };

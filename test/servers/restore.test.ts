@@ -8,7 +8,6 @@ import { latch } from '../executor/support/latch.ts';
 import { describeWithKafka } from '../kafka/support/describe-with-kafka.ts';
 import { eventually } from '../faults/processes/support/wait.ts';
 import { describeWith } from '../support/describe-with.ts';
-import { withoutReplayNotice } from '../support/replay-notice.ts';
 import { until } from '../support/until.ts';
 import { dumpedDatabase, replicatedDatabase, type Defer } from './restore/backups.ts';
 import { page, startKafka, startNats, startNatsWorkQueue, startRabbitmq, type Broker } from './restore/brokers.ts';
@@ -152,11 +151,13 @@ function testRestores(start: () => Promise<Broker>): void {
   test("each received message ends as the page's table says, whatever happened to it after the backup", async () => {
     const [shop, database] = [await startShop(defer, broker), await dumpedDatabase(defer)];
     const original = await createApp(defer, database.url);
-    withoutReplayNotice(original.jobs);
     const messages = (app: App, action: 'replay' | 'discard', ...orderIds: string[]) =>
       runCommand(
         { ...app, driver: 'postgresql' },
-        ['messages', action, '--consumer', shop.consumer, ...orderIds.map(shop.idOf)].join(' '),
+        [
+          `messages ${action === 'replay' ? 'replay --out-of-order' : action} --consumer ${shop.consumer}`,
+          ...orderIds.map(shop.idOf),
+        ].join(' '),
       );
     const deadLettersOf = async ({ jobs }: App) => (await jobs.inbox.list()).messages.map(({ id }) => id).sort();
     const untilStored = (orderId: string) =>
@@ -183,7 +184,7 @@ function testRestores(start: () => Promise<Broker>): void {
     let billing!: App;
     await followRestore({
       Stop: () => running.stop(),
-      Restore: async () => withoutReplayNotice((billing = await openApp(defer, await restore())).jobs),
+      Restore: async () => (billing = await openApp(defer, await restore())),
       Rewind: () => shop.rewind(),
       Start: () => shop.startBilling(billing),
       Resolve: async () => expect((await billing.jobs.deadLetters.list({ states: ['interrupted'] })).jobs).toEqual([]),

@@ -1,4 +1,4 @@
-// A consumer with `keepDeadLetters`. A `broken` one dead-letters everything, and a `doomed` one is killed in a callback.
+// A `broken` consumer dead-letters everything, and a `doomed` one is killed in a callback.
 import { jobEntities, Jobs, PermanentError, type LogFields } from '../../../src/index.ts';
 import { brokerAt, sourceAt } from '../../brokers/support/topic-clients.ts';
 import { openOrm, type Driver, type TestOrm } from '../../support/orm.ts';
@@ -7,10 +7,9 @@ const [driver, dbName, url, queue, mode] = process.argv.slice(2) as [Driver, str
 const callsUntilKill = 500;
 const logger = { info: () => {}, warn: () => {}, error: ({ event }: LogFields) => console.error(event) };
 const jobs = new Jobs({ orm: await openOrm(driver, jobEntities, { dbName }), logger });
-const options = { ...sourceAt(url, queue), keepDeadLetters: true };
 let calls = 0;
 
-await brokerAt(url, logger).consume(jobs, options as never, async (unit, { content }) => {
+await brokerAt(url, logger).consume(jobs, sourceAt(url, queue) as never, async (unit, { content }) => {
   if (mode === 'broken') throw new PermanentError('a bad deployment');
 
   const em = unit.em as TestOrm['em'];

@@ -73,8 +73,8 @@ export async function startShop(defer: Defer, broker: Broker, ids: 'derived' | '
   const since = new Date(Date.now() - 86_400_000);
   const prefix = `order.${++count}`;
   const [consumer, name] = [`billing-${count}`, `${prefix}.placed`];
-  const source = { ...(await broker.subscribe(consumer, name)), keepDeadLetters: true };
-  const ownSource = { ...(await broker.subscribe(`shop-${count}`, `${prefix}.booked`)), keepDeadLetters: true };
+  const source = await broker.subscribe(consumer, name);
+  const ownSource = await broker.subscribe(`shop-${count}`, `${prefix}.booked`);
 
   const sample = sampleWith(page, 'messageHandler(').replaceAll("'order.", `'${prefix}.`);
   const book = await runSample<Handle>(
