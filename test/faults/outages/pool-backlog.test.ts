@@ -48,6 +48,7 @@ forEachConcurrentDriver(driver => {
       stopping: new AbortController().signal,
       concurrency: null,
     });
+    const lease = inbox.access.deadLettersOf('billing', { addresses: ['billing'] }).lease('receiver');
     const outbox = adapterOf(orm.em, new ManualClock()).makeOutbox();
     // A relay claims before it polls, and that first write patches the pool.
     await outbox.claim({ isOrdered: false, limit: 1, leaseMs: 60_000 });
@@ -57,11 +58,11 @@ forEachConcurrentDriver(driver => {
       outbox.isAnyDue(),
       inbox.probe(),
       inbox.listNearLimit(aMessage()),
-      inbox.countStarted([aMessage({ id: 'other' })]),
+      lease.take(20_000),
     ]);
 
     expect(await endBacklog()).toBeLessThan(100);
-    expect(answers).toEqual([false, true, true, 0]);
+    expect(answers).toEqual([false, true, true, true]);
   });
 
   /** Queues 200 slow transactions. The returned function ends them, checks their order, and returns how many had begun. */
