@@ -56,7 +56,10 @@ export class StoredDeliveries<Delivery> {
   }
 
   async #attempt(stored: StoredMessage): Promise<TryResult> {
-    const { inbox, attempt } = this.#parts;
+    const { source, inbox, attempt } = this.#parts;
+    // A revoked replay keeps its claim until its turn, so that the next owner can't run it beside our running message.
+    if (source.owns?.(stored.partition) === false) return { outcome: 'busy', reply: 'requeue', retryAt: new Date() };
+
     const reading = this.#read(stored);
     if (reading === undefined) return attempt(stored);
     // It has had its turn in another key, so it must wait for a new one.
@@ -102,8 +105,9 @@ export class StoredDeliveries<Delivery> {
     const result = await keeper.follow(tried);
     keeper.close();
     // Its dead letter can't be stored, so the delivery stays the only copy.
-    if (tried.reply === 'reject' && result.outcome === 'refused')
+    if (tried.reply === 'reject' && result.outcome === 'refused') {
       return { ...result, outcome: 'invalid', reply: 'reject' };
+    }
     if (result.reply === 'reject') status.rejected(envelope.message.id, result.error);
     return result;
   }
