@@ -3,15 +3,16 @@ import { createRequire } from 'node:module';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from '@jest/globals';
-import { jobEntities, Jobs } from '../../src/index.ts';
+import { jobEntities, Jobs, PermanentError } from '../../src/index.ts';
 import { kafka, type KafkaRecord } from '../../src/transports/kafka/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { kafkaProxyTo } from '../faults/matrix/brokers/kafka-topic.ts';
 import { PostgresProxy } from '../faults/outages/support/postgres-proxy.ts';
 import { eventually } from '../faults/processes/support/wait.ts';
+import { spawnNode } from '../support/child.ts';
 import { closeOrm, dbNameOf, openOrm } from '../support/orm.ts';
 import { describeWithKafka } from './support/describe-with-kafka.ts';
-import { byKey, idsOf, useKafka, type Service } from './support/service.ts';
+import { byKey, idsOf, notYet, useKafka, type Service } from './support/service.ts';
 
 describeWithKafka('Kafka consumers over longer times', () => {
   // With two disks, one can fail.
@@ -23,10 +24,10 @@ describeWithKafka('Kafka consumers over longer times', () => {
     }),
   });
 
-  async function staysInGroup({ name }: Service, ms: number): Promise<void> {
+  async function staysInGroup({ name }: Service, ms: number, members = 1): Promise<void> {
     const since = performance.now();
     await eventually(async () => {
-      expect(await setting.peer.groupState(name)).toBe('Stable 1');
+      expect(await setting.peer.groupState(name)).toBe(`Stable ${members}`);
       return performance.now() - since > ms;
     });
   }
@@ -183,17 +184,88 @@ describeWithKafka('Kafka consumers over longer times', () => {
     expect(await service.isHealthy()).toBe(false);
   });
 
-  test('an added partition is read', async () => {
-    const service = await setting.service();
-    await service.start();
-    await service.untilGroup('Stable 1');
+  test("a killed member's successor continues its waiting records in order, and keeps a held key", async () => {
+    const service = await setting.service(1, { unitOfWork: { maxFailures: 1 } });
+    await service.send(idsOf(2, 4));
+    await service.start(notYet);
+    await service.untilNoLag();
+    await service.stop();
+    // As after a crash before the commit, the stored records are delivered again.
+    await setting.peer.rewind(service.name, service.name);
+    await service.jobs.inbox.replay('k0/0', service.name);
+    const args = [dbNameOf(setting.orm), setting.cluster.brokers.join(), service.name, 'k0/2'];
+    const child = spawnNode('test/kafka/programs/hanging-replica.ts', args);
+
+    try {
+      await child.line('running k0/2');
+      await service.start();
+      await service.untilGroup('Stable 2');
+      await service.send(['k0/4', 'k1/4']);
+    } finally {
+      await child.kill();
+    }
+
+    expect(await service.untilEffects(5)).toEqual(idsOf(1, 5));
+    await service.untilNoLag();
+    expect(await service.heldKeys()).toEqual({ k1: 4 });
+    await service.jobs.inbox.discard({ consumers: [service.name] }, { limit: 'all' });
+    expect((await service.untilEffects(9)).slice(5)).toEqual(['k1/1', 'k1/2', 'k1/3', 'k1/4']);
+  });
+
+  test("a replay waits for its key's running record, and then follows its partition to the next owner", async () => {
+    const service = await setting.service(2);
+    const gate = latch();
+    const started: string[][] = [[], []];
+    let isBroken = true;
+    let moved: string | undefined;
+    for (const partition of [0, 1]) await service.send([`k${partition}/0`, `k${partition}/1`], { partition });
+    await service.start(id => {
+      if (isBroken && id.endsWith('/0')) throw new PermanentError('a bad deployment');
+      started[0]!.push(id);
+      return gate.opened;
+    });
+
+    try {
+      await eventually(() => started[0]!.length === 2);
+      isBroken = false;
+      await service.replayAll({ outOfOrder: true });
+      const claimed = "select 1 from durable_inbox_content where consumer = ? and state = 'running'";
+      await eventually(async () => (await setting.orm.em.fork().execute(claimed, [service.name])).length === 2);
+      await service.start(id => started[1]!.push(id), { filter: ({ key }) => Boolean((moved = String(key))) });
+      await eventually(() => moved);
+      expect(started.flat().toSorted()).toEqual(['k0/1', 'k1/1']);
+    } finally {
+      gate.open();
+    }
+
+    expect(byKey(await service.untilEffects(4))).toEqual(['k0/1', 'k0/0', 'k1/1', 'k1/0']);
+    expect(started[1]).toEqual([`${moved}/0`]);
+  });
+
+  test('an added partition is read, and only its owner runs its stored messages', async () => {
+    const service = await setting.service(1, { unitOfWork: { maxFailures: 1 } });
+    const tries: string[][] = [[], []];
+    let isBroken = true;
+    const config = { 'topic.metadata.refresh.interval.ms': 1000 };
+    for (const replica of [0, 1]) {
+      await service.start(id => (tries[replica]!.push(id), isBroken && notYet()), { config });
+      await service.untilGroup(`Stable ${replica + 1}`);
+    }
     await setting.peer.admin.createPartitions({ topicPartitions: [{ topic: service.name, count: 2 }] });
     await eventually(
       async () => (await setting.peer.admin.fetchTopicOffsets(service.name).catch(() => [])).length === 2,
     );
-    await service.send(['k/0'], { partition: 1 });
+    await service.send(idsOf(1, 2), { partition: 1 });
+    await service.untilNoLag();
+    // The other member counts the partitions every 5 s.
+    await staysInGroup(service, 6000, 2);
+    isBroken = false;
+    await service.replayAll();
+    // A live record makes the owner of partition 0 look for the replays of its key.
+    await service.send(['k0/elsewhere'], { partition: 0 });
 
-    expect(await service.untilEffects(1)).toEqual(['k/0']);
+    expect(await service.untilEffects(3)).toEqual(['k0/0', 'k0/1', 'k0/elsewhere']);
+    expect(tries).toContainEqual(['k0/elsewhere']);
   });
 
   test("it works if the client doesn't signal new records", async () => {

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from '@jest/globals';
 import kafkajs from 'kafkajs';
 import { messageBatchHandler, PermanentError } from '../../src/index.ts';
@@ -14,6 +15,7 @@ const protocols = process.env.KAFKA_VERSION?.startsWith('3.') ? ['classic'] : ['
 describeWithKafka('Kafka consumers', () => {
   const setting = useKafka();
   const parse = ({ value }: KafkaRecord) => JSON.parse(String(value));
+  const tooLarge = (record: KafkaRecord) => ({ ...parse(record), extra: 'x'.repeat(25 * 2 ** 20) });
   const reject = () => Promise.reject(new PermanentError('a bad deployment'));
 
   describe('keys', () => {
@@ -218,6 +220,36 @@ describeWithKafka('Kafka consumers', () => {
       expect(tries[0]!.filter(id => id === moved)).toHaveLength(1);
     });
 
+    test("a key stays held, and only its partition's new owner runs the waiting records", async () => {
+      const service = await setting.service(2, { unitOfWork: { maxFailures: 1 } });
+      const handled: string[][] = [[], []];
+      let isBroken = true;
+      const start = (replica: number) =>
+        service.start(id => (isBroken && id.endsWith('/0') ? notYet() : handled[replica]!.push(id)));
+      const send = (n: number) =>
+        Promise.all([0, 1].map(partition => service.send([`k${partition}/${n}`], { partition })));
+      for (const n of [0, 1, 2]) await send(n);
+      await start(0);
+      await service.untilNoLag();
+      await start(1);
+      const probed = await eventually(async () => {
+        for (const partition of [0, 1]) await service.send([`probe${partition}/${randomUUID()}`], { partition });
+        return handled[1]![0];
+      });
+      await send(3);
+      await service.untilNoLag();
+      expect(await service.heldKeys()).toEqual({ k0: 3, k1: 3 });
+
+      isBroken = false;
+      await service.replayAll();
+      await send(4);
+      const ofKeys = (ids: string[]) => ids.filter(id => id.startsWith('k'));
+      await eventually(async () => ofKeys(await service.effects()).length === 10);
+      const [kept, moved] = probed.startsWith('probe0') ? ['k1', 'k0'] : ['k0', 'k1'];
+      expect(handled.map(ofKeys)).toEqual([kept, moved].map(key => [0, 1, 2, 3, 4].map(n => `${key}/${n}`)));
+      expect(await service.heldKeys()).toEqual({});
+    });
+
     test('a stopping replica hands over its partitions while a callback still runs', async () => {
       const service = await setting.service();
       const [started, gate] = [latch(), latch()];
@@ -377,22 +409,27 @@ describeWithKafka('Kafka consumers', () => {
       });
     });
 
-    test('a topic that is created again under a running consumer is read from its beginning', async () => {
-      const service = await setting.service();
-      const gate = latch();
-      await service.send(idsOf(1, 10, 'old'));
-      await service.start(id => id === 'old0/9' && gate.opened, { concurrency: 1 });
-      await service.untilEffects(9);
-      await recreateTopic(service, idsOf(20, 1)).finally(() => gate.open());
+    test.each(protocols)(
+      'a topic that is created again under a running consumer is read from its beginning, in order (%s)',
+      async protocol => {
+        const service = await setting.service();
+        const gate = latch();
+        // The new topic must have grown beyond the client's position when that fetches again.
+        const config = { 'group.protocol': protocol, 'fetch.error.backoff.ms': 1500 };
+        await service.send(idsOf(1, 10, 'old'));
+        await service.start(id => id === 'old0/9' && gate.opened, { config });
+        await service.untilEffects(9);
+        await recreateTopic(service, idsOf(2, 15)).finally(() => gate.open());
 
-      expect(await service.log.until('topic_recreated')).toMatchObject({
-        level: 'error',
-        topic: service.name,
-        partition: 0,
-      });
-      expect((await service.untilEffects(30)).slice(10).toSorted()).toEqual(idsOf(20, 1).toSorted());
-      await service.untilNoLag();
-    });
+        expect(await service.log.until('topic_recreated')).toMatchObject({
+          level: 'error',
+          topic: service.name,
+          partition: 0,
+        });
+        expect(byKey(await service.untilEffects(40))).toEqual([...byKey(idsOf(2, 15)), ...idsOf(1, 10, 'old')]);
+        await service.untilNoLag();
+      },
+    );
 
     test("the next owner doesn't trust an offset that was committed for the old topic", async () => {
       const service = await setting.service();
@@ -415,46 +452,45 @@ describeWithKafka('Kafka consumers', () => {
   });
 
   describe('dead letters', () => {
-    test("are stored by default, free their offsets, and are replayed in their key's order", async () => {
+    test("are stored, free their offsets, and are replayed in their key's order", async () => {
       const service = await setting.service();
       await service.send([...idsOf(3, 4, 'd'), 'good/0']);
-      const bad = await service.start(id => id !== 'good/0' && reject(), { keepDeadLetters: undefined });
+      const bad = await service.start(id => id !== 'good/0' && reject());
       await service.untilNoLag();
       await bad.stop();
 
-      expect(await service.replayAll()).toEqual({ matched: 12, affected: 12 });
+      expect(await service.replayAll({ outOfOrder: true })).toEqual({ matched: 12, affected: 12 });
       await service.start();
       expect(byKey(await service.untilEffects(13))).toEqual([...byKey(idsOf(3, 4, 'd')), 'good/0']);
     });
 
-    test("belong to their topics, and keep their key's order across them", async () => {
+    test("belong to their topics, and keep the order of their key's failures across them", async () => {
       const [service, other] = [await setting.service(), await setting.service()];
-      const ids = idsOf(1, 6);
+      const ids = idsOf(1, 4);
       await service.send(idsOf(3, 1, 'padding'));
-      for (const [index, id] of ids.entries()) {
-        await (index % 2 ? other : service).send([id], { timestamp: String(1e12 + index) });
-      }
-      await other.send(['alone/0']);
       const bad = await service.start(id => id.startsWith('padding') || reject(), {
         topics: [service.name, other.name],
       });
-      await eventually(async () => (await service.listed()).filter(({ stored }) => stored).length === 7);
+      for (const [index, id] of [...ids, 'alone/0'].entries()) {
+        await (index % 2 || id === 'alone/0' ? other : service).send([id]);
+        await eventually(async () => (await service.listed()).filter(({ stored }) => stored).length > index);
+      }
       await bad.stop();
 
-      await service.replayAll();
+      await service.replayAll({ outOfOrder: true });
       const one = await service.start();
       await service.untilEffects(4);
       await one.stop();
       expect((await service.effects()).slice(3)).toEqual([ids[0]]);
 
       await service.start(undefined, { topics: [service.name, `^${other.name}$`] });
-      expect(byKey((await service.untilEffects(10)).slice(3))).toEqual(['alone/0', ...ids]);
+      expect(byKey((await service.untilEffects(8)).slice(3))).toEqual(['alone/0', ...ids]);
     });
 
     test('an offset is committed only after its dead letter is stored', async () => {
       const service = await setting.service();
       await service.send(['first/0', 'k/0', 'k/1', 'other/0']);
-      const read = (record: KafkaRecord) => ({ ...parse(record), decode() {} });
+      const read = (record: KafkaRecord) => (record.offset === 1 ? tooLarge(record) : parse(record));
       const bad = await service.start(id => id === 'k/0' && reject(), { read });
 
       expect(await service.log.until('dead_letter_not_kept')).toMatchObject({ level: 'error', messageId: 'k/0' });
@@ -469,7 +505,7 @@ describeWithKafka('Kafka consumers', () => {
       expect(await service.listed()).toMatchObject([{ id: 'k/0', stored: { key: 'k', isReplayable: true } }]);
     });
 
-    test('an unreadable record is stored whole, and a replay reads it with the current `read`', async () => {
+    test('an unreadable record is stored whole and holds its key, and a replay reads it with the current `read`', async () => {
       const service = await setting.service();
       const key = Buffer.from([0xff, 1]);
       const values = [Buffer.from([0xfe, 0, 1]), Buffer.from('a\0b'), Buffer.alloc(0), null];
@@ -479,13 +515,12 @@ describeWithKafka('Kafka consumers', () => {
       await service.untilNoLag();
       await bad.stop();
 
-      expect((await service.listed()).map(({ id }) => id.slice(0, -13)).toSorted()).toEqual(
-        values.map((_, n) => `unreadable:${service.name}:0:${n}`),
-      );
+      expect((await service.listed()).map(({ id }) => id.slice(0, -13))).toEqual([`unreadable:${service.name}:0:0`]);
+      expect(await service.heldKeys()).toEqual({ ff01: 3 });
       await service.replayAll();
       await service.start(undefined, {
         read: record => (
-          replayed.push(record),
+          (replayed[record.offset] = record),
           { id: String(record.headers.id), name: 'event', version: '1', content: '{}' }
         ),
       });
@@ -499,7 +534,7 @@ describeWithKafka('Kafka consumers', () => {
 
     test('a replayed record that is still unreadable, or whose handler rejects it, stays stored', async () => {
       const service = await setting.service();
-      await service.send(['k/0', 'k/1', 'k/2', 'k/3']);
+      await service.send(['broken/0', 'k/1', 'k/2', 'k/3']);
       const bad = await service.start(undefined, { read: notYet });
       await service.untilNoLag();
       await bad.stop();
@@ -524,7 +559,7 @@ describeWithKafka('Kafka consumers', () => {
       await service.untilNoLag();
       await bad.stop();
       await service.replayAll();
-      await service.start(reject, { read: record => ({ ...parse(record), decode() {} }) });
+      await service.start(reject, { read: tooLarge });
 
       await service.log.until('dead_letter_not_kept');
       await eventually(async () => (await rowsOf('content', service.name)).join() === 'stored');

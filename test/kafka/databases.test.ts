@@ -122,7 +122,7 @@ describeWithKafka('Kafka', () => {
       ]);
 
       const reread: KafkaRecord[] = [];
-      await jobs.inbox.replayAll({ consumers: [topic] }, { limit: 'all' });
+      await jobs.inbox.replayAll({ consumers: [topic] }, { limit: 'all', outOfOrder: true });
       await consume(book, {
         read(record) {
           reread.push(record);

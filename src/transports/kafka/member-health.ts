@@ -1,6 +1,6 @@
 import { promisify } from 'node:util';
 import type { Intake } from '../source.ts';
-import type { Assignments } from './assignments.ts';
+import type { Assignments, TopicHistory } from './assignments.ts';
 import { inBackground, requestTimeoutMs, watchConnections, watchFatalError, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient } from './client.ts';
 import type { Committer } from './committer.ts';
@@ -8,7 +8,7 @@ import { isPattern, patternWarnings } from './patterns.ts';
 import { RecentWarnings } from './recent-warnings.ts';
 import type { KafkaRecord } from './record.ts';
 import { StallWatch, type Statistics } from './statistics.ts';
-import { Topics } from './topics.ts';
+import { recreatedError, Topics } from './topics.ts';
 
 interface MemberHealthParts {
   readonly client: ConsumerClient;
@@ -16,6 +16,7 @@ interface MemberHealthParts {
   readonly intake: Intake<KafkaRecord>;
   readonly assignments: Assignments;
   readonly committer: Committer;
+  readonly history: TopicHistory;
   /** The subscription's names and patterns. */
   readonly topics: readonly string[];
   /** Whether the group uses the protocol of KIP-848, whose patterns the broker matches. */
@@ -173,13 +174,13 @@ export class MemberHealth {
     const topics = await Topics.describe(admin, names);
     if (closing.aborted) return;
 
+    this.#parts.history.countPartitions(topics);
     const problem = topics.problem(assignments.all);
     this.#topicMisses = problem === null ? 0 : this.#topicMisses + 1;
     this.#topicProblem = this.#topicMisses >= missesOfTopics ? problem : null;
     this.#reportBlocked();
-    // The next assignment of its partitions starts at their beginning.
     const recreated = assignments.findRecreated(topics);
-    if (recreated !== undefined) fail(new Error(`The topic "${recreated}" was deleted and created again.`));
+    if (recreated !== undefined) fail(recreatedError(recreated));
   }
 
   /** Neither librdkafka nor the broker names a pattern that gets no topic. */

@@ -5,7 +5,6 @@ import { kafka, type HandleMessage, type KafkaConsumerOptions } from '../../../s
 import { Log } from '../../executor/support/log.ts';
 import { eventually } from '../../faults/processes/support/wait.ts';
 import { createOrm, dropOrm, type TestOrm } from '../../support/orm.ts';
-import { withoutReplayNotice } from '../../support/replay-notice.ts';
 import { documentRecord, KafkaPeer } from './kafka-peer.ts';
 import { KafkaCluster, type KafkaClusterOptions } from './kafka-server.ts';
 
@@ -62,8 +61,7 @@ export class Service {
     this.#setting = setting;
     // The default backoff would add seconds to each failure.
     const unitOfWork = { retry: { base: '200ms', cap: '300ms' }, maxFailures: 1000, ...options.unitOfWork } as const;
-    const jobs = new Jobs({ orm: setting.orm, logger: this.log, notifications: false, ...options, unitOfWork });
-    this.jobs = withoutReplayNotice(jobs);
+    this.jobs = new Jobs({ orm: setting.orm, logger: this.log, notifications: false, ...options, unitOfWork });
   }
 
   /** Starts a replica, which calls `before` ahead of each effect. */
@@ -141,8 +139,14 @@ export class Service {
     return (await this.jobs.inbox.list({ consumers: [this.name] })).messages;
   }
 
-  replayAll() {
-    return this.jobs.inbox.replayAll({ consumers: [this.name] }, { limit: 'all' });
+  /** How many messages wait for each held key. */
+  async heldKeys(): Promise<Record<string, number>> {
+    const { keys } = await this.jobs.inbox.heldKeys({ consumers: [this.name] });
+    return Object.fromEntries(keys.map(({ key, waiting }) => [key, waiting.count]));
+  }
+
+  replayAll(options: { readonly outOfOrder?: boolean } = {}) {
+    return this.jobs.inbox.replayAll({ consumers: [this.name] }, { limit: 'all', ...options });
   }
 
   async stop(): Promise<void> {
