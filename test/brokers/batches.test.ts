@@ -233,9 +233,12 @@ for (const broker of topicServers) {
       const queue = await openQueue();
       const messages = messagesOf(60);
       await queue.consume(messageBatchHandler({}, write));
+      // Only the database can make a replica the receiver.
+      await queue.send(messages.slice(0, 1));
+      await expectEffects(messages.slice(0, 1));
 
       proxy.goAway();
-      await queue.send(messages);
+      await queue.send(messages.slice(1));
       await log.until('message_not_handled');
       proxy.comeBack();
 

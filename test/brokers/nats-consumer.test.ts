@@ -101,7 +101,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     // Skips the 20 s after which the receiver's lease expires.
     await orm.em.fork().execute("update durable_inbox_content set due_at = 0 where consumer = ''");
   };
-  /** Makes the server redeliver what a killed process held. */
+  /** Makes the server redeliver what a closed connection held. */
   const shortenAckWait = () => manager.consumers.update('events', 'billing', { ack_wait: nanos(1000) });
 
   test('handles a key in order across retries, without delaying other keys or causing redeliveries', async () => {
@@ -171,6 +171,8 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await log.until('consumer_connected');
     await publish(['a-4'], 'a');
     failing.clear();
+    // The new connection waits for the redelivery of what the old one has left unanswered.
+    await shortenAckWait();
     await handledCount(4);
 
     expect(handled).toEqual(named(4, 'a'));
@@ -250,7 +252,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await eventually(async () => (await jobs.inbox.list()).messages.length === 1);
   });
 
-  test('logs and lists a message whose last delivery it requeues during a stop', async () => {
+  test('lists a message whose last delivery it requeues during a stop, and stores the next one behind it', async () => {
     await addDurable({ max_deliver: 1 });
     failing.add('a-1');
     await publish(['a-1', 'a-2'], 'a');
@@ -259,7 +261,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await consumer.stop();
 
     expect(log.of('message_near_delivery_limit')).toMatchObject([{ messageId: 'a-1' }, { messageId: 'a-2' }]);
-    expect((await jobs.inbox.list()).messages).toHaveLength(2);
+    expect((await jobs.inbox.heldKeys()).keys).toMatchObject([{ holderId: 'a-1', nextId: 'a-2' }]);
   });
 
   test('lists a message before its last delivery can crash the process', async () => {

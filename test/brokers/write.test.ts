@@ -96,9 +96,9 @@ describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on Rabb
       const consumer = await wire.consume(world.jobs, read, async () => {
         if (++calls === 1) throw new PermanentError('not yet');
       });
-      await eventually(async () => (await wire.received('billing.dead')).length === 1);
+      await eventually(() => world.jobs.inbox.get('a', 'billing'));
 
-      expect(await world.jobs.inbox.replay('a', 'billing')).toBe('resent');
+      expect(await world.jobs.inbox.replay('a', 'billing', { outOfOrder: true })).toBe('resent');
       await eventually(() => calls === 2).finally(() => consumer.stop());
     },
   );
@@ -199,19 +199,6 @@ describeWith('rabbitmq-server', RabbitmqServer.find() !== null)('`write` on Rabb
 
   test('without `write`, a missing exchange is an outage', async () => {
     await expect(wire.open(undefined, 'own').publish([outgoing('a')], never)).rejects.toThrow("no exchange 'own'");
-  });
-
-  test("the manual's dead letter queue keeps a message that is inspected and requeued many times", async () => {
-    await wire.open(undefined, 'billing.dead').publish([outgoing('a')], never);
-    for (let count = 0; count < 25; count++) {
-      await eventually(async () => {
-        const delivery = await wire.channel.get('billing.dead');
-        if (delivery) wire.channel.reject(delivery, true);
-        return delivery !== false;
-      });
-    }
-
-    expect(await wire.received('billing.dead')).toMatchObject([{ id: 'a' }]);
   });
 
   test('a `write` that fails during an outage gets no failure counted against the other messages', async () => {

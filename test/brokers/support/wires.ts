@@ -52,7 +52,7 @@ export class RabbitmqWire {
     return this.#broker!.consume(jobs, { queue: 'billing', read: got => read(got.content.toString(), got) }, handle);
   }
 
-  /** Removes and returns the waiting messages. A quorum queue with a single active consumer refuses `get()`. */
+  /** Removes and returns the waiting messages. */
   async received(queue = 'billing') {
     const { messageCount } = await this.channel.checkQueue(queue);
     const deliveries: ConsumeMessage[] = [];
@@ -69,7 +69,7 @@ export class RabbitmqWire {
   async tearDown(): Promise<void> {
     await this.#broker?.close();
     await this.proxy.stop();
-    for (const queue of ['billing', 'billing.dead']) await this.channel.purgeQueue(queue);
+    await this.channel.purgeQueue('billing');
   }
 
   async stop(): Promise<void> {
