@@ -7,7 +7,7 @@ import { Topics } from '../../../src/transports/kafka/topics.ts';
 import type { Intake, Source } from '../../../src/transports/source.ts';
 import { Broker, Link, rawRecordOf, type BrokerParts } from './broker.ts';
 import type { Process } from './rules.ts';
-import type { Sent } from './setup.ts';
+import { consumerName, type Sent } from './setup.ts';
 
 interface Partition {
   readonly topic: string;
@@ -34,7 +34,12 @@ export class PartitionedBroker extends Broker<Member> {
 
   override sourceFor(process: Process): Source<KafkaRecord> {
     const history = this.#histories.getOrInsert(process, new TopicHistory());
-    return { ...super.sourceFor(process), partitionOf: nameOf, ownPartition: partitionFinder(history, topic => topic) };
+    return {
+      ...super.sourceFor(process),
+      partitionOf: nameOf,
+      owns: partition => history.owned.has(partition!),
+      ownPartition: partitionFinder(history, topic => topic, consumerName),
+    };
   }
 
   publish(sent: Sent): void {
@@ -146,6 +151,7 @@ class Member extends Link {
     const topics = Object.assign(new Topics(), { partitionCountOf: () => this.#topic.partitions.length });
     this.#assignments.assign(partition, partition.committed, topics);
     this.#positions.set(partition, partition.committed?.offset ?? 0);
+    this.intake.lookForReplays();
     this.schedule();
   }
 

@@ -216,7 +216,7 @@ export class Rules {
 
   #checkOrder(sent: Sent, isReplay: boolean): void {
     const { replayedWith, isDropped } = this.fateOf(sent);
-    if (sent.key === null || isDropped || this.#hasUnknownPlace(sent)) return;
+    if (sent.key === null || isDropped) return;
     if (isReplay) this.#checkReplayOrder(sent, replayedWith ?? []);
     if (this.#hasLeftLine(sent)) return;
 
@@ -229,19 +229,12 @@ export class Rules {
     }
   }
 
-  /** A message near its delivery limit must be stored, even if the database refuses an earlier one, which is then sorted behind it. */
-  #hasUnknownPlace({ key }: Sent): boolean {
-    if (this.#setup.broker !== 'redelivering' || this.#setup.deliveryLimit === Infinity) return false;
-
-    return this.#fates
-      .keys()
-      .some(each => each.key === key && each.defect === 'refused' && this.#hasComeNearLimit(each));
-  }
-
   /** Any other dead letter holds its key. */
   #hasLeftLine(sent: Sent): boolean {
     const { hasGivenUp, isDropped } = this.fateOf(sent);
-    return this.#isDone(sent) || isDropped || (hasGivenUp && this.#isStored(sent));
+    // Only a stored message can hold its key against later ones that are stored at the delivery limit.
+    const isOnlyListed = !this.#mustBeStored(sent) && this.#hasComeNearLimit(sent);
+    return this.#isDone(sent) || isDropped || isOnlyListed || (hasGivenUp && this.#isStored(sent));
   }
 
   #checkReplayOrder(sent: Sent, request: readonly Sent[]): void {
@@ -285,7 +278,7 @@ export class Rules {
     const { isNearLimit, isLast, isRedelivery } = holders.get(process)!.handles[0]!;
     if (!(isNearLimit || (isLast && isRedelivery)) || replayedWith !== null || process.hasLostDatabase) return;
 
-    const isKept = this.#isDone(sent) || (isListed && (!this.#mustBeStored(sent) || this.#isStored(sent)));
+    const isKept = this.#isFinished(sent) || (isListed && !this.#mustBeStored(sent));
     this.check(isKept || sent.defect === 'refused', 'a message near its limit is stored before its try', sent.label);
     this.#checkLogged(process, 'message_near_delivery_limit', sent);
   }
