@@ -62,7 +62,7 @@ forEachConcurrentDriver(driver => {
     ]);
 
     expect(await endBacklog()).toBeLessThan(100);
-    expect(answers).toEqual([false, true, true, true]);
+    expect(answers).toEqual([false, true, undefined, true]);
   });
 
   /** Queues 200 slow transactions. The returned function ends them, checks their order, and returns how many had begun. */

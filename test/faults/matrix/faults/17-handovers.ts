@@ -119,7 +119,7 @@ async function expectHeldKeys(cell: Cell): Promise<void> {
   const waiting = cell.items.size / accountCount - 1;
   const wanted = Array.from({ length: heldCount }, (_, account) => `account:${account} good-${account} ${waiting}`);
 
-  check('Visibility', found.join() === wanted.join() ? [] : [`the held keys are [${found}] instead of [${wanted}]`]);
+  check('Visibility', found.join() === wanted.join() ? [] : [`the held keys are [${found.join()}]`]);
   await expectAlarm(cell, 0);
 }
 
