@@ -266,7 +266,7 @@ export const suites = {
   'kafka-v6': { mikroOrm: '6', drivers: allDrivers, files: on(allDrivers, filesAt('kafka/databases')) },
   large: {
     drivers: allDrivers,
-    files: on(allDrivers, filesAt('large/', 'project/plans/(dead-letters|messages|subjects)')),
+    files: on(allDrivers, filesAt('large/', 'project/plans/(dead-letters|key-order|messages|subjects)')),
   },
 };
 
