@@ -3,6 +3,8 @@ import type { Sent } from './simulation/setup.ts';
 import { World } from './simulation/world.ts';
 
 const expected = { isListed: 1, letters: 1 };
+/** Behind an earlier message of its key. No discard may erase it, so it isn't listed. */
+const storedAsWaiting = { isListed: 0, letters: 1 };
 
 test('a message that fails on its only delivery is listed and logged', () =>
   new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
@@ -32,7 +34,7 @@ test('a stop lists a last delivery that was on its way', () =>
     expect(keptOf(world, sent)).toEqual(expected);
   }));
 
-test('a stop lists the waiting last deliveries while a handler still runs', () =>
+test('a stop stores the waiting last deliveries while a handler still runs', () =>
   new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
     world.send({ key: 'a', defect: 'hanging' });
     const waiting = world.send({ key: 'a' });
@@ -40,7 +42,17 @@ test('a stop lists the waiting last deliveries while a handler still runs', () =
     world.replicas[0]!.stop();
     await world.time.sleep(1000);
 
-    expect(keptOf(world, waiting)).toEqual(expected);
+    expect(keptOf(world, waiting)).toEqual(storedAsWaiting);
+  }));
+
+test("a stop lists a waiting last delivery that can't be stored", () =>
+  new World({ broker: 'delaying', deliveryLimit: 1 }).run(async world => {
+    world.send({ key: 'a', defect: 'snoozing' });
+    const waiting = world.send({ key: 'a', defect: 'unstorable' });
+    await world.time.sleep(1000);
+    await world.deploy();
+
+    expect(keptOf(world, waiting)).toEqual({ isListed: 1, letters: 0 });
   }));
 
 test('a failed last delivery is not returned while its listing fails', () =>
@@ -60,16 +72,16 @@ test('a stop repeats a listing that has just failed', () =>
     world.setDatabase('up');
     await world.deploy();
 
-    expect(keptOf(world, waiting)).toEqual(expected);
+    expect(keptOf(world, waiting)).toEqual(storedAsWaiting);
   }));
 
-test('a waiting last delivery that arrived during an outage is listed after it', () =>
+test('a waiting last delivery that arrived during an outage is stored after it', () =>
   new World({ broker: 'delaying', deliveryLimit: 2 }).run(async world => {
     const waiting = await redeliverInOutage(world);
     world.setDatabase('up');
     await world.time.sleep(11_000);
 
-    expect(keptOf(world, waiting)).toEqual(expected);
+    expect(keptOf(world, waiting)).toEqual(storedAsWaiting);
   }));
 
 test('a stop stores an unreadable last delivery that waits for a slot', () =>
@@ -123,7 +135,7 @@ test('a message that its queue drops behind a stuck one of its key is stored, an
   new World({ deliveryLimit: 7, holdLimitMs: 20_000 }).run(async world => {
     const all = [world.send({ key: 'a', defect: 'snoozing' }), world.send({ key: 'a' })];
     await world.until('the queue drops them', () => world.broker.unfinished());
-    expect(all.map(sent => keptOf(world, sent))).toEqual([expected, expected]);
+    expect(all.map(sent => keptOf(world, sent))).toEqual([expected, storedAsWaiting]);
 
     all.push(world.send({ key: 'a' }));
     world.fix();

@@ -303,9 +303,12 @@ export class Rules {
     return this.#isDone(sent) || this.#isStored(sent);
   }
 
-  /** Whether an operator can find the message. One without a receipt of its own can't be listed. */
+  /** Whether an operator can find the message. One without a receipt of its own can't be listed, and its key's later ones wait for that. */
   #isKept(sent: Sent): boolean {
-    if (sent.defect === 'refused' || sent.defect === 'conflicting' || this.#isFinished(sent)) return true;
+    const all = [...this.#fates.keys()];
+    const earlier = all.slice(0, all.indexOf(sent)).filter(({ key }) => key !== null && key === sent.key);
+    if ([...earlier, sent].some(({ defect }) => defect === 'refused')) return true;
+    if (sent.defect === 'conflicting' || this.#isFinished(sent)) return true;
 
     return this.#mustBeStored(sent) ? this.#isStored(sent) : this.#database.receiptOf(sent)?.isListed === 1;
   }
