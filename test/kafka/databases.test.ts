@@ -125,6 +125,8 @@ describeWithKafka('Kafka', () => {
       await jobs.inbox.replayAll({ consumers: [topic] }, { limit: 'all', outOfOrder: true });
       await consume(book, {
         read(record) {
+          if (String(record.key) === 'a') return JSON.parse(String(record.value));
+
           reread.push(record);
           const content = JSON.stringify({ account: String(record.key), position: record.value![2] });
           return { id: 'binary', name: 'posted', version: '1', content };
