@@ -197,7 +197,7 @@ export const isolated = filesAt(
   'executor/(idle|lease-survival|stalled-run|stop-retries)',
   'mysql/bullmq-port',
   'features/steps/(attempts|failures|joins)',
-  'transports/(dead-letters|delivery-limits|held-messages|retries|simulation)',
+  'transports/(dead-letters|delivery-limits|handovers|held-keys|held-messages|replays|retries|simulation)',
   'unit-of-work/bursts',
   // These test what happens when a module is loaded, or an entity is discovered, for the first time.
   '.*/loaded-in-request',
