@@ -323,11 +323,14 @@ for (const broker of topicServers) {
       const messages = messagesOf(200);
       const killer = messages[30]!;
       await queue.send(messages);
-      const start = (crowd: number) => {
+      const start = async (crowd: number) => {
         const args = [dbNameOf(orm), server.url, queue.name, killer.id, String(crowd)];
         const child = spawnNode('test/brokers/programs/batch-consumer.ts', args);
         cleanups.push(() => child.kill());
-        return child.exited;
+        const exit = await child.exited;
+        // Skips the 20 s after which the receiver's lease expires.
+        await query("update durable_inbox_content set due_at = 0 where consumer = ''");
+        return exit;
       };
 
       expect(await start(200)).toMatchObject({ signal: 'SIGKILL' });

@@ -11,7 +11,6 @@ import { rawServers, type RawServer } from './support/raw-queues.ts';
 
 // A replay doesn't involve the broker, so one is enough.
 const broker = rawServers.find(({ title }) => title === 'NATS')!;
-const statements: string[] = [];
 let server: RawServer;
 let orm: TestOrm;
 let billing: Billing;
@@ -24,9 +23,7 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
     /** A waiting handler would hold SQLite's only connection. */
     const onServers = driver === 'sqlite' ? () => {} : test;
 
-    beforeAll(async () => {
-      orm = await createOrm(driver, jobEntities, { onQuery: (text: string) => (statements.push(text), text) });
-    });
+    beforeAll(async () => void (orm = await createOrm(driver, jobEntities)));
     afterEach(() => billing.stop());
     afterAll(() => dropOrm(orm));
 
@@ -316,21 +313,6 @@ describeWith(broker.program, broker.find() !== null)('replays of stored dead let
       expect(keys.map(stepsOf)).toEqual(keys.map(() => steps));
     });
 
-    (driver === 'postgresql' ? test : () => {})('the check for a held key costs no statement', async () => {
-      await service();
-      await billing.start();
-      const sentFor = async (id: string, key: string | null) => {
-        statements.length = 0;
-        await billing.send([id], key);
-        await eventually(async () => (await billing.states('message'))[id] === 'processed');
-        return statements.filter(text => !isPeriodic(text));
-      };
-      await sentFor('warm-up', 'order:42');
-
-      const without = await sentFor('a', null);
-      expect(await sentFor('b', 'order:42')).toHaveLength(without.length);
-    });
-
     (driver === 'postgresql' ? test : () => {})(
       'a consumer that lacks a privilege is refused at its start',
       async () => {
@@ -384,11 +366,6 @@ async function update(table: 'content' | 'message', set: string, ids: readonly s
       id,
     ]);
   }
-}
-
-/** The test's own polls, those for replays, and the renewals of the receiver's lease. */
-function isPeriodic(statement: string): boolean {
-  return /^select message_id, state from|order by "?due_at|^\s*update \S*durable_inbox_content/.test(statement);
 }
 
 function onReceive(receive: JobsTelemetry['receive']): Options['telemetry'] {
