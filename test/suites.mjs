@@ -61,6 +61,7 @@ const onlyOn = {
     'faults/hostile/thrown',
     'features/job-batches/kills',
     'faults/processes/(once|poison|recurring|relays|steps|traces|workflows|wrong-clocks)',
+    'released/consumers',
     'unit-of-work/crash',
   ),
 };
