@@ -38,6 +38,15 @@ forEachDriver(driver => {
     return { outbox: (await stored(app)).outbox, jobs: booked.map(({ id }) => id) };
   };
   const only = (...ids: string[]) => ({ outbox: ids, jobs: ids.map(id => `${id}:book`) });
+
+  test("a user's text is not taken for a change of tenant", async () => {
+    await transactional(async em => {
+      await add(em, 'a');
+      await em.execute('select ? as text', ["it's set_config('role', 'x', true)"]);
+    });
+
+    expect(await rows()).toEqual(only('a'));
+  });
   const begin = async () => {
     const em = app.em.fork();
     await em.begin();

@@ -43,7 +43,13 @@ const savepointCommand = startingWith(
 const setsTenant = startingWith(
   /use\b|(re)?set\s+(local\s+|session\s+)?(search_path|schema|role|authorization|all|\w+\.\w+)\b/,
 );
-const selectsTenant = new RegExp(`${setsTenant.source}|\\bset_config\\s*\\(`, 'i');
+const callsSetConfig = /\bset_config\s*\(/i;
+const stringLiteral = /'[^'\\]*(?:\\.[^'\\]*)*'/gs;
+
+/** A statement has its values inlined, and users' text must not count. */
+function selectsTenant(sql: string): boolean {
+  return setsTenant.test(sql) || (callsSetConfig.test(sql) && callsSetConfig.test(sql.replace(stringLiteral, '')));
+}
 
 /**
  * The outbox rows and subscribers' jobs that a transaction inserts after its final flush. The row locks of that flush
@@ -114,7 +120,7 @@ export class PendingMessages {
 
   /** Whether the statement selects a tenant, and so must follow the inserts of the `jobs.outbox.add()` calls so far. */
   mustPrecede(sql: string): boolean {
-    return selectsTenant.test(sql) && this.rows('early').length + this.jobs('early').length > 0;
+    return selectsTenant(sql) && this.rows('early').length + this.jobs('early').length > 0;
   }
 
   /** What happens now in `record` is also undone by the rollback of a savepoint that MikroORM doesn't know. */
