@@ -54,7 +54,8 @@ export async function writeLetter(run: Run, tables: Tables, write: LetterWrite):
   const hasNewKey = values.ordered && !(known.ordered && known.ordering_key === values.ordering_key);
   const moved = hasNewKey && { ordinal: (await sortIn(false)).ordinal };
   // A redelivery cancels no requested replay, and doesn't know why the message was dead-lettered.
-  const keepsState = known.state === 'queued' || reason === 'revised' || reason === 'found_dead';
+  const hasHadTurn = known.token === waitingToken && (reason === 'failed' || reason === 'given_up');
+  const keepsState = (known.state === 'queued' && !hasHadTurn) || reason === 'revised' || reason === 'found_dead';
   await run(changeContent(tables, consumer, message.id, { ...values, ...moved, ...(!keepsState && stateFor(write)) }));
 
   return known.state === 'queued' && known.source !== values.source ? 'moved' : 'stored';
@@ -65,7 +66,7 @@ function stateFor({ letter, reason, now }: LetterWrite) {
 
   // A letter without a key is overtaken, so it must hold none that a corrected `read` or `key` gives it later.
   const holds = letter.isOrdered && (reason === 'found_dead' ? mayBeInTurn(letter) : reason !== 'given_up');
-  return { state: 'stored', token: holds ? letterTokens.holds : null } as const;
+  return { state: 'stored', token: holds ? letterTokens.holds : null, due_at: null } as const;
 }
 
 /** Whether the process that dead-lettered it may have died before storing it. A copy that was published again is overtaken. */
