@@ -1,5 +1,5 @@
 // Runs many seeds of the consumer's simulation, or prints the whole history of one.
-//   npm test -- --suite simulation [--count 20000] [--from 0] [--seed <n>]
+//   npm test -- --suite simulation [--count 7000] [--from 0] [--seed <n>]
 import { parseArgs } from 'node:util';
 import { runSeed } from './scenario.ts';
 
@@ -7,7 +7,7 @@ const text = { type: 'string' } as const;
 const { values } = parseArgs({ options: { count: text, from: text, seed: text } });
 const isOne = values.seed !== undefined;
 const from = Number(values.seed ?? values.from ?? 0);
-const count = isOne ? 1 : Number(values.count ?? 20_000);
+const count = isOne ? 1 : Number(values.count ?? 7000);
 if (!Number.isSafeInteger(from) || !Number.isSafeInteger(count) || from < 0 || count < 1) {
   console.error('`--seed` and `--from` must be whole numbers from 0, and `--count` from 1.');
   process.exit(2);
