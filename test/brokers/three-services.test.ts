@@ -41,7 +41,7 @@ describeWith(broker.program, broker.find() !== null)(
           const [api, ...services] = await Promise.all([
             afterCrashes('api', on(shop)),
             afterCrashes('worker', on(shop)),
-            afterCrashes('remote', on(warehouse)),
+            afterCrashes('remote', on(warehouse), () => expireReceiverLease(warehouse)),
           ]);
           await expectSuccess(api);
           await Promise.all(services.map(service => service.line('started')));
@@ -83,7 +83,11 @@ async function database(driver: Driver): Promise<TestOrm> {
 }
 
 /** Restarts a program until it has been killed at each of its crash points, and returns the process that follows. */
-async function afterCrashes(program: keyof typeof crashesOf, settings: Omit<Settings, 'crashes'>): Promise<Child> {
+async function afterCrashes(
+  program: keyof typeof crashesOf,
+  settings: Omit<Settings, 'crashes'>,
+  onCrash?: () => Promise<void>,
+): Promise<Child> {
   const crashes: Record<string, number> = { ...crashesOf[program] };
 
   for (;;) {
@@ -95,7 +99,13 @@ async function afterCrashes(program: keyof typeof crashesOf, settings: Omit<Sett
     const line = await child.line('crash: ');
     expect(signal).toBe('SIGKILL');
     delete crashes[line.replace('crash: ', '')];
+    if (hasShortLeases) await onCrash?.();
   }
+}
+
+/** No option shortens that lease, which lasts 20 s. */
+async function expireReceiverLease({ em }: TestOrm): Promise<void> {
+  await em.execute("update durable_inbox_content set due_at = 0 where consumer = ''");
 }
 
 async function expectSuccess(child: Child): Promise<void> {
