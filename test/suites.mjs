@@ -111,7 +111,7 @@ const onMysql = {
   7: {
     mysql: filesAt(
       'mysql/',
-      'brokers/replay-locks',
+      'brokers/held-keys',
       'adapter/(driver-scenario|nested-rollback|tenant-hooks|transaction-patterns)',
       'adapter/staging/(parallel-savepoints|stage-and-flush)',
       'conformance/mikro-orm',
@@ -135,7 +135,7 @@ const onMysql = {
         'mysql/(aborted-transactions|admin-timeout|claims|concurrent-staging|connections|old-snapshots|session-settings)',
         'mysql/(messages|skip-scans)',
         'adapter/(comments|driver-scenario|joined-contexts|nested-transactions|query-log|store/queue-claims|tables/searched-schema)',
-        'brokers/(replay-locks|replays)',
+        'brokers/(held-keys|replays)',
         'cli/(dead-letters|doctor|read-commands)',
         'admin/(failure-causes|inbox|text-search)',
         'project/examples/lost-updates',
@@ -167,7 +167,7 @@ const onMysql = {
       'conformance/mikro-orm',
       'entities/values',
       'faults/outages/(cancelled-statements|given-up-handlers|rotated-password|silent-connections|tcp-keepalive)',
-      'brokers/replay-locks',
+      'brokers/held-keys',
       'unit-of-work/services',
     ),
   },
