@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { readdirSync, readFileSync } from 'node:fs';
 import * as abortReason from '../../src/core/attempts/handler.ts';
 import * as controlErrors from '../../src/core/contracts/operator-actions.ts';
+import * as inboxErrors from '../../src/core/contracts/messages.ts';
 import * as coreErrors from '../../src/core/basics/errors.ts';
 import {
   describeKey,
@@ -28,6 +29,7 @@ import * as unitErrors from '../../src/unit-of-work/errors.ts';
 const modules = {
   ...abortReason,
   ...controlErrors,
+  ...inboxErrors,
   ...coreErrors,
   ...handlerErrors,
   ...result,
@@ -60,6 +62,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new coreErrors.JobIdentityConflictError(key, [{ field: 'payload' }]), 'JOB_IDENTITY_CONFLICT', /"order-1" in scope "acme" .* payload differs/],
   [new coreErrors.ParentNotFoundError(key, 'order-0'), 'PARENT_NOT_FOUND', /"order-1" in scope "acme" depends on "order-0"/],
   [new controlErrors.RepairMismatchError(key, { name: 'mail', version: '1' }, { name: 'mail', version: '2' }), 'REPAIR_MISMATCH', /"order-1" in scope "acme" is mail@1 .* a payload of mail@2/],
+  [new inboxErrors.ReplayOutOfOrderError(2), 'REPLAY_OUT_OF_ORDER', /2 dead letters gave up their keys.* pass `outOfOrder: true`/],
   [new coreErrors.AttemptMissingError(key, 2), 'ATTEMPT_MISSING', /Attempt 2 of job "order-1" in scope "acme" has no row/],
   [new coreErrors.AttemptSettledError(key, 2, '`transactional()`', 'was settled', { cause }), 'ATTEMPT_SETTLED', /`transactional\(\)` was called after attempt 2 of job "order-1" .* was settled/],
   [new coreErrors.StaleAttemptError(key, 2), 'STALE_ATTEMPT', /Attempt 2 of job "order-1" in scope "acme" no longer owns/],
