@@ -18,6 +18,7 @@ afterEach(() => {
 const notRunHere = [
   'README.md',
   'docs/tutorial.md',
+  'docs/backups.md',
   'docs/brokers.md',
   'docs/connection-pools.md',
   'docs/dead-messages.md',

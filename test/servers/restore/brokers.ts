@@ -47,7 +47,7 @@ async function resend({ name, since, sender }: Rewind): Promise<void> {
 
 export function startNats(): Promise<Broker> {
   return startTopicServer('NATS', async (url, { consumer, since }) => {
-    const sample = sampleWith('docs/dead-messages.md', 'jetstreamManager')
+    const sample = sampleWith(page, 'jetstreamManager')
       .replace('nats://host:4222', url)
       .replaceAll('billing', consumer)
       .replace(/opt_start_time: .*/, `opt_start_time: '${since.toISOString()}',`);
