@@ -11,10 +11,13 @@ export const standbyPollMs = 500;
 /** Lets one connection among a consumer's replicas act on their queue. No method rejects. */
 export class ReceiverLease {
   readonly #row: LeaseAccess;
+  readonly #onOutage: () => void;
   #trustedUntil: number | undefined;
 
-  constructor(row: LeaseAccess) {
+  /** @param onOutage called when the database fails a take, because a standby has no message that would notice it */
+  constructor(row: LeaseAccess, onOutage: () => void) {
     this.#row = row;
+    this.#onOutage = onOutage;
   }
 
   /** False also while its renewals fail, because another replica may have taken it by then. */
@@ -28,7 +31,7 @@ export class ReceiverLease {
   }
 
   async tryTake(): Promise<boolean> {
-    await this.#extend(() => this.#row.take(leaseMs));
+    if ((await this.#extend(() => this.#row.take(leaseMs))) === null) this.#onOutage();
     return this.isHeld;
   }
 

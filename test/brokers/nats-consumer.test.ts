@@ -156,6 +156,25 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     expect(log.of('message_near_delivery_limit')).toEqual([]);
   });
 
+  test('reports a database outage while it stands by, and takes over afterwards', async () => {
+    await addDurable();
+    const receiver = await consume();
+    await eventually(async () => (await durable()).num_waiting > 0);
+    await consume();
+    proxy.goAway();
+    try {
+      await eventually(() => problems().includes('consumer_paused'));
+    } finally {
+      proxy.comeBack();
+    }
+    await eventually(() => problems().length === 0);
+    await receiver.stop();
+    await publish(['a-1'], 'a');
+    await handledCount(1);
+
+    expect(handled).toEqual(['a-1']);
+  });
+
   test('keeps the order of held messages while the server is down, and reports the outage', async () => {
     await addDurable();
     failing.add('a-1');
