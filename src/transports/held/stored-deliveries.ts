@@ -1,7 +1,7 @@
 import { permanentRefusal } from '../../core/basics/handler-errors.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { Envelope, StoredMessage } from '../../unit-of-work/broker-call.ts';
-import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
+import { busyFor, tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { Source } from '../source.ts';
 import { DeadLetterKeeper, type KeeperParts } from './dead-letter-keeper.ts';
 import { letterFor, type Arrival } from './letters.ts';
@@ -58,14 +58,12 @@ export class StoredDeliveries<Delivery> {
   async #attempt(stored: StoredMessage): Promise<TryResult> {
     const { source, inbox, attempt } = this.#parts;
     // A revoked replay keeps its claim until its turn, so that the next owner can't run it beside our running message.
-    if (source.owns?.(stored.partition) === false) return { outcome: 'busy', reply: 'requeue', retryAt: new Date() };
+    if (source.owns?.(stored.partition) === false) return busyFor(0);
 
     const reading = this.#read(stored);
     if (reading === undefined) return attempt(stored);
     // It has had its turn in another key, so it must wait for a new one.
-    if (this.#hasNewKey(stored, reading) && (await this.#revise(stored, reading))) {
-      return { outcome: 'busy', reply: 'requeue', retryAt: new Date() };
-    }
+    if (this.#hasNewKey(stored, reading) && (await this.#revise(stored, reading))) return busyFor(0);
     if (stored.isUnreadable) return this.#attemptUnreadable(stored, reading);
 
     if (reading.is !== 'message') {
