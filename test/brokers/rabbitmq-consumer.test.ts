@@ -8,10 +8,11 @@ import { rabbitmqConsumer, type RabbitmqConsumerOptions } from '../../src/transp
 import type { RunningConsumer } from '../../src/transports/rabbitmq/index.ts';
 import { resolveRabbitmqOptions } from '../../src/transports/rabbitmq/options.ts';
 import { Log } from '../executor/support/log.ts';
+import { eventually } from '../faults/processes/support/wait.ts';
 import { aMessage } from '../relay/world.ts';
 import { spawnNode } from '../support/child.ts';
 import { describeWith } from '../support/describe-with.ts';
-import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
+import { createOrm, dbNameOf, dropOrm, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { LoadBalancer } from './support/load-balancer.ts';
 import { RabbitmqServer } from './support/rabbitmq-server.ts';
@@ -408,6 +409,44 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(handled).toEqual([]);
     expect(log.of('message_near_delivery_limit')).toContainEqual(expect.objectContaining({ messageId: 'a:0' }));
   });
+
+  test('starts no handler before it has stored all messages near their limit, which a crash would lose', async () => {
+    await declare('quorum');
+    await publish(keyed(40, 'abcdefghijklmnopqrst'));
+    await redeliver(40, 15);
+    let stored: Promise<unknown[]> | undefined;
+    await consume(async () => void (stored ??= sql(`select 1 from durable_inbox_content where consumer <> ''`)));
+    await until(() => handled.length === 40);
+
+    expect(await stored).toHaveLength(40);
+  });
+
+  test('spares the deliveries in a crash loop, and subscribes once a process has survived', async () => {
+    const shared = await createOrm('sqlite', jobEntities, { file: true });
+    const dbName = dbNameOf(shared);
+    jobs = new Jobs({ orm: shared, logger: new Log(), notifications: false });
+    const counts: unknown[] = [];
+    const read = (delivery: ConsumeMessage) => (
+      counts.push(delivery.properties.headers!['x-delivery-count']),
+      parse(delivery)
+    );
+
+    for (const order of ['keys', 'none']) {
+      await declare('quorum');
+      await publish([`a:${order}`]);
+      for (let starts = 0; starts < 7; starts++) {
+        await spawnNode('test/brokers/programs/crashing-consumer.ts', [server.url, dbName, queue, order]).exited;
+        await until(async () => (await state()).messageCount === 1 && (await state()).consumerCount === 0);
+      }
+      await consume(undefined, { read, ...(order === 'none' && { key: () => null }) });
+      expect(log.of('consumer_blocked').at(-1)).toMatchObject({ queue });
+    }
+    await eventually(() => counts.length === 2 && problems().length === 0, 60_000);
+    await Promise.all(consumers.map(consumer => consumer.stop()));
+    await dropOrm(shared);
+
+    expect(counts).toEqual([5, 5]);
+  }, 120_000);
 
   test('orders by the result of `key`, and rejects a delivery for which `key` or `read` fails', async () => {
     await declare('classic');

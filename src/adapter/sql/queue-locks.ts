@@ -1,6 +1,7 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import { contentKey, deleteContent, isContentOf } from './inbox-content.ts';
 import { sql, values, type Command, type Statement } from './statement.ts';
+import type { Numeric } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The `consumer` of the rows in the content table that are no dead letters. No consumer has this name. */
@@ -58,6 +59,17 @@ export function setLeaseEnd(t: Tables, { name, token }: LeaseRef, until: Micros)
 export function validLease(t: Tables, name: string, now: Micros): Statement {
   const where = sql`${isContentOf(t, [noConsumer], [name])} and (due_at > ${now}) is true`;
   return hidden(sql`select 1 as found from ${t.content} ${t.syntax.useIndex('primary')} where ${where}`);
+}
+
+/** A counter is a lease that is taken for no time. Its `ordinal` starts at 0. */
+export function countOfTakes(t: Tables, name: string) {
+  const where = isContentOf(t, [noConsumer], [name]);
+  const from = sql`${t.content} ${t.syntax.useIndex('primary')}`;
+  return hidden(sql<{ readonly takes: Numeric }>`select ordinal + 1 as takes from ${from} where ${where}`);
+}
+
+export function deleteLease(t: Tables, name: string): Statement {
+  return hidden(deleteContent(t, noConsumer, [name]));
 }
 
 /** Polls and renewals would flood the query log. */

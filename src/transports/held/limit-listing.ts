@@ -8,14 +8,14 @@ export class LimitListing {
   readonly #write: () => Promise<boolean>;
   readonly #mayRepeat: () => boolean;
   readonly #delays = new Backoff(1000, 10_000);
-  readonly #firstWrite: Promise<void>;
+  readonly firstWrite: Promise<void>;
   #isListed = false;
 
   /** @param write resolves with whether it has listed the message, and never rejects */
   constructor(write: () => Promise<boolean>, mayRepeat: () => boolean) {
     this.#write = write;
     this.#mayRepeat = mayRepeat;
-    this.#firstWrite = this.#writeOrRepeatLater();
+    this.firstWrite = this.#writeOrRepeatLater();
   }
 
   get isListed(): boolean {
@@ -24,7 +24,7 @@ export class LimitListing {
 
   /** Waits for the first write, and makes another if necessary. It doesn't wait for a repeat, which may hang. */
   async complete(): Promise<void> {
-    await this.#firstWrite;
+    await this.firstWrite;
     await this.#writeUnlessListed();
   }
 

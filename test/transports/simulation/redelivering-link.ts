@@ -1,5 +1,6 @@
 import type { KafkaRecord } from '../../../src/transports/kafka/record.ts';
-import { SoleSubscriber } from '../../../src/transports/rabbitmq/sole-subscriber.ts';
+import { Admission } from '../../../src/transports/rabbitmq/admission.ts';
+import { CrashLoopGuard } from '../../../src/transports/rabbitmq/crash-loop-guard.ts';
 import type { Deliveries, DeliveryHandle, Intake } from '../../../src/transports/source.ts';
 import { Link, type BrokerParts } from './broker.ts';
 import type { QueueBroker } from './queue-broker.ts';
@@ -25,11 +26,15 @@ export class RedeliveringLink extends Link {
 
   override async start(): Promise<Deliveries> {
     const { intake } = this;
-    const countConsumers = () => this.request(() => this.#queue.subscribers.length);
+    // A queue without ready messages bypasses the guard against crash loops, whose wait the seed doesn't determine.
+    const state = () => ({ queue: '', messageCount: 0, consumerCount: this.#queue.subscribers.length });
+    const checkQueue = () => this.request(state);
     const subscribe = () => this.request(() => this.#subscribe());
-    const sole = new SoleSubscriber({ intake, countConsumers, subscribe });
     const ended = AbortSignal.any([this.#ended.signal, intake.stopping]);
-    const receiving = intake.needsOrder ? sole.trySubscribe(ended).then(() => sole.run(ended)) : subscribe();
+    const admission = new Admission({ intake, guard: new CrashLoopGuard(), checkQueue, subscribe, ended });
+    const receiving = checkQueue()
+      .then(queue => admission.trySubscribe(queue))
+      .then(() => admission.run());
     receiving.catch((error: Error) => this.close(error));
 
     return this;
