@@ -153,6 +153,19 @@ forEachDriver(driver => {
       expect(await problems()).toContain('messages_stalled');
     });
 
+    test("doesn't take a live message for the progress of a key that nobody runs", async () => {
+      await addWaiting('order:42', ['shipped'], { first });
+      await addWaiting('order:43', ['live'], { first });
+      const since = on.clock.now() - 300e6;
+      await execute(`delete from durable_inbox_content where message_id = 'live'`);
+      await execute(
+        `update durable_inbox_message set state = 'processed', received_at = ?, finished_at = ? where message_id = 'live'`,
+        [since - 1e6, since + 1e6],
+      );
+
+      expect(await problems()).toContain('messages_stalled');
+    });
+
     test('lists a key whose next message has snoozed for hours', async () => {
       await addWaiting('order:42', ['shipped', 'returned'], { first });
       await execute(`update durable_inbox_content set due_at = ? where message_id = 'shipped'`, [on.clock.now() + 6 * 3.6e9]); // prettier-ignore

@@ -77,14 +77,15 @@ export function activeKeys(t: Tables, keys: readonly KeyRow[], since: Micros, un
 
 /**
  * Has a row if the consumer has recently run a stored message, or an operator has discarded one. Between two messages of
- * a key, and just after a discard, nothing else shows that the key moves.
+ * a key, and just after a discard, nothing else shows that the key moves. Only the second half of the period counts, because
+ * a busy consumer always has a live message that was running at its start.
  */
-export function recentlyFreed({ inbox, syntax }: Tables, consumer: string, since: Micros): Statement {
+export function recentlyFreed({ inbox, syntax }: Tables, consumer: string, since: Micros, now: Micros): Statement {
   return sql`
     select 1 as found from (
       select consumer, received_at, failure_count, case when last_error = ${discardedByOperator} then 1 end as is_discarded
       from ${inbox}
-      where state = 'processed' and finished_at is not null and finished_at >= ${since}
+      where state = 'processed' and finished_at is not null and finished_at >= ${Math.ceil((since + now) / 2)}
       order by finished_at desc limit ${syntax.limit(10 * maxExamined)}
     ) as r
     where consumer = ${consumer} and received_at < ${since} and (failure_count = 0 or is_discarded = 1)

@@ -75,7 +75,7 @@ async function stalledAmong({ session, clock }: StoreDeps, overdue: readonly Can
   const stalled: Candidate[] = [];
 
   for (const [consumer, own] of Map.groupBy(idle, each => each.consumer)) {
-    const hasProgress = (await read(recentlyFreed(tables, consumer, since))).length > 0;
+    const hasProgress = (await read(recentlyFreed(tables, consumer, since, clock.now()))).length > 0;
     // Receipts have no source, so only the claims tell which source the progress belongs to.
     const claimed = hasProgress ? await read(claimedSources(tables, consumer, clock.now())) : [];
     if (hasProgress && claimed.length === 0) continue;
