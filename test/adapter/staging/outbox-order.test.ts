@@ -42,7 +42,7 @@ forEachDriver(driver => {
   test("a user's text is not taken for a change of tenant", async () => {
     await transactional(async em => {
       await add(em, 'a');
-      await em.execute('select ? as text', ["it's set_config('role', 'x', true)"]);
+      await em.execute('select ? as text', ["it's set_config('role', 'x', true); set role x"]);
     });
 
     expect(await rows()).toEqual(only('a'));
@@ -216,6 +216,20 @@ forEachDriver(driver => {
     });
 
     if (driver === 'postgresql') {
+      test.each([
+        `set local "app.tenant" = 'b'`,
+        `set local statement_timeout = '5s'; set local app.tenant = 'b'`,
+        `-- the tenant's rows only\nselect set_config('app.tenant', 'b', true)`,
+      ])('is written before `%s`', async change => {
+        const written = await transactional(async em => {
+          await jobs.outbox.add(em, aMessage({ id: 'a' }), { key: 'k' });
+          const count = () => em.execute('select id from durable_outbox_message').then(found => found.length);
+          return [await count(), await em.execute(change).then(count)];
+        });
+
+        expect(written).toEqual([0, 1]);
+      });
+
       test('goes to the `search_path` of its call, or fails the commit', async () => {
         await app.sql(
           'create schema x; create table x.durable_outbox_message (like durable_outbox_message including all)',

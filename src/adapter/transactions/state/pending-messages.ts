@@ -41,14 +41,17 @@ const savepointCommand = startingWith(
   /(savepoint|release|rollback(?:\s+work|\s+transaction)?\s+to)\s+(?:savepoint\s+)?["`]?([^\s"`;]+)/,
 );
 const setsTenant = startingWith(
-  /use\b|(re)?set\s+(local\s+|session\s+)?(search_path|schema|role|authorization|all|\w+\.\w+)\b/,
+  /use\b|(re)?set\s+(local\s+|session\s+)?"?(search_path|schema|role|authorization|all|\w+"?\."?\w+)\b/,
 );
 const callsSetConfig = /\bset_config\s*\(/i;
-const stringLiteral = /'[^'\\]*(?:\\.[^'\\]*)*'/gs;
+const literalOrComment = /'[^'\\]*(?:\\.[^'\\]*)*'|--[^\n]*|\/\*.*?(?:\*\/|$)/gs;
 
 /** A statement has its values inlined, and users' text must not count. */
 function selectsTenant(sql: string): boolean {
-  return setsTenant.test(sql) || (callsSetConfig.test(sql) && callsSetConfig.test(sql.replace(stringLiteral, '')));
+  if (!sql.includes(';') && !callsSetConfig.test(sql)) return setsTenant.test(sql);
+
+  const code = sql.replace(literalOrComment, ' ');
+  return callsSetConfig.test(code) || code.split(';').some(statement => setsTenant.test(statement));
 }
 
 /**
