@@ -94,6 +94,12 @@ forEachStore(app => {
     expect(await running).toMatchObject({ state: 'cancelled' });
   });
 
+  test('promises that nothing awaits fail the job', async () => {
+    const job = await run(plain, () => [1, 2].map(async () => {}));
+
+    expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('Promise.all(promises)') });
+  });
+
   test('Observables that `Promise.all()` has passed through fail the job', async () => {
     const job = await run(plain, () => Promise.all([EMPTY, EMPTY] as unknown[]));
 

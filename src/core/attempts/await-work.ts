@@ -1,3 +1,4 @@
+import { isPromise } from 'node:util/types';
 import { permanentRefusal } from '../basics/handler-errors.ts';
 
 /** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
@@ -84,6 +85,7 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined)
 function refusalOfList(values: readonly unknown[]): string | undefined {
   for (const value of values) {
     if (!isObject(value)) continue;
+    if (isPromise(value)) return 'an array with a promise, which nothing awaits. Return `Promise.all(promises)`.';
     if (isObservable(value)) {
       return 'an array with an Observable, to which nothing subscribes. Return `forkJoin(observables)`.';
     }
