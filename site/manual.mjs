@@ -15,18 +15,21 @@ groups[0].pages.unshift({ title: 'Introduction', file: 'README.md' });
 groups[0].pages.push({ title: 'All pages', file: index });
 
 /** The design decisions have their own index, and stay out of the navigation. */
-const decisions = pagesLinkedIn(textOf('docs/decisions/README.md'), 'docs/decisions').filter(({ file }) =>
+const decisionsIndex = 'docs/decisions/README.md';
+const decisions = pagesLinkedIn(textOf(decisionsIndex), 'docs/decisions').filter(({ file }) =>
   file.startsWith('docs/decisions/'),
 );
 
-export const files = [...groups.flatMap(group => group.pages), ...decisions].map(page => page.file);
+export const files = [...groups.flatMap(group => group.pages), { file: decisionsIndex }, ...decisions].map(
+  page => page.file,
+);
 
 export function indexProblems() {
   const forUsers = fs
     .globSync('docs/**/*.md', { cwd: root })
     .map(file => file.replaceAll(path.sep, '/'))
     .filter(file => !manifest.files.includes(`!${file}`));
-  const indexOf = file => (file.startsWith('docs/decisions/') ? 'docs/decisions/README.md' : index);
+  const indexOf = file => (file.startsWith('docs/decisions/') ? decisionsIndex : index);
 
   return [
     ...forUsers.filter(file => !files.includes(file)).map(file => `${file}: add it to the index in ${indexOf(file)}`),

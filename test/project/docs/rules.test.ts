@@ -43,8 +43,8 @@ test('every page that source code or a script names exists', () => {
   expect([...new Set(named)].filter(page => !fs.existsSync(path.join(root, page)))).toEqual([]);
 });
 
-test('every page for users can be reached from the README', () => {
-  const reached = new Set(['README.md']);
+test('every page for users can be reached from the README, and every decision from its index', () => {
+  const reached = new Set(['README.md', 'docs/decisions/README.md']);
   for (const page of reached) {
     for (const target of pagesLinkedFrom(page)) reached.add(target);
   }
@@ -53,7 +53,7 @@ test('every page for users can be reached from the README', () => {
 });
 
 test('the index lists every guide and reference page once', () => {
-  const isListed = (page: string) => /^docs\/(?!README|architecture|decisions\/\d)/.test(page);
+  const isListed = (page: string) => /^docs\/(?!README|architecture|decisions\/)/.test(page);
 
   expect(pagesLinkedFrom('docs/README.md').filter(isListed).sort()).toEqual(pages.filter(isListed));
 });
