@@ -142,7 +142,7 @@ test('`status` reports an ordered key that an interrupted job blocks', async () 
 
   expect(await operator.types('status')).toMatchObject({
     code: 1,
-    out: expect.stringMatching(/blocks an ordered key +ledger +→ show first --scope acme/),
+    out: expect.stringMatching(/blocks the ordered key ledger .* 1 job waiting +→ show first --scope acme/),
   });
 });
 

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
 import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
 import { encodeReceipt } from '../../src/dashboard/queries/dead-messages.ts';
@@ -13,9 +12,6 @@ const groups = { page: 'messages', view: 'groups' };
 const list = { page: 'messages', view: 'received' };
 const replays = { page: 'messages', view: 'replays' };
 const discardAll = { page: 'bulk-messages', do: 'discard-all-dead-letters' };
-
-/** Runs a function outside the caller's transaction. */
-const outside = AsyncLocalStorage.snapshot();
 
 const queryOf = (link: string): Fields => Object.fromEntries(new URLSearchParams(link.replaceAll('&#38;', '&')));
 const linksIn = ({ text }: Answer, label: string) =>
@@ -262,10 +258,14 @@ forEachDriver(driver => {
     test("the overview doesn't call a count that has timed out healthy", async () => {
       await add({ id: 'a', state: 'queued', receipt: 'failed', at: null });
 
-      await on.orm.em.fork().transactional(async em => {
-        await em.execute('lock table durable_inbox_content');
-        expect(await outside(() => read({}))).toContain('Counting the received messages has timed out');
-      });
+      // Only the reads with a time limit are slow.
+      await execute(`alter table durable_inbox_content rename to content; create view durable_inbox_content as
+        select * from content where current_setting('statement_timeout') = '0' or pg_sleep(60) is null`);
+      try {
+        expect(await read({})).toContain('Counting the received messages has timed out');
+      } finally {
+        await execute('drop view durable_inbox_content; alter table content rename to durable_inbox_content');
+      }
     });
   }
 

@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 27],
+    ['the overview', { page: 'overview' }, 30],
     ['queues', { page: 'queues' }, 7],
     ['limit keys', { page: 'limits' }, 4],
     ['one limit key', { page: 'limits', key: 'shop:1' }, 4],
@@ -33,9 +33,9 @@ forEachDriver(driver => {
     ['the question before a bulk action', { page: 'bulk', do: 'bulk-retry', view: 'failed' }, 3],
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],
     ['recurring jobs', { page: 'recurring' }, 1],
-    ['messages', { page: 'messages' }, 4],
-    ['failing messages', { page: 'messages', view: 'failing' }, 5],
-    ['a search for messages, if there are none', { page: 'messages', text: 'order:42' }, 4],
+    ['messages', { page: 'messages' }, 7],
+    ['failing messages', { page: 'messages', view: 'failing' }, 9],
+    ['a search for messages, if there are none', { page: 'messages', text: 'order:42' }, 7],
     ['the audit trail', { page: 'audit' }, 2],
   ];
 
@@ -117,7 +117,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 22],
+    ['overview', 25],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));

@@ -61,8 +61,8 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
     return init({ driverOptions: mikroOrmMajor === 7 ? connection : { connection } });
   }
 
-  async function expectNewSocketsToProbe(atLeast = 1): Promise<void> {
-    await until(() => sockets.length >= atLeast);
+  async function expectNewSocketsToProbe(): Promise<void> {
+    await until(() => sockets.length > 0);
     expect(sockets.splice(0).filter(({ probeInS }) => probeInS > 30)).toEqual([]);
   }
 
@@ -96,7 +96,7 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))(`${page} on %s`, dr
     await until(async () => !(await isSleeping()));
     await executor.stop();
     // PostgreSQL's cancel request gets no reply, and its socket has a time limit instead of keepalive.
-    await expectNewSocketsToProbe(isMysql(driver) ? 1 : 0);
+    if (isMysql(driver)) await expectNewSocketsToProbe();
   });
 
   /** The timer is hidden until the client has acknowledged the last reply. */
