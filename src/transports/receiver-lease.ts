@@ -14,7 +14,7 @@ export class ReceiverLease {
   readonly #onOutage: () => void;
   #trustedUntil: number | undefined;
 
-  /** @param onOutage called when the database fails a take, because a standby has no message that would notice it */
+  /** @param onOutage called when the database fails a take or a check, because a standby has no message that would notice it */
   constructor(row: LeaseAccess, onOutage: () => void) {
     this.#row = row;
     this.#onOutage = onOutage;
@@ -27,7 +27,7 @@ export class ReceiverLease {
 
   /** Whether any replica has it. True if the database can't tell. */
   isTaken(): Promise<boolean> {
-    return this.#row.isTaken().catch(() => true);
+    return this.#row.isTaken().catch(() => (this.#onOutage(), true));
   }
 
   async tryTake(): Promise<boolean> {

@@ -434,6 +434,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     for (const order of ['keys', 'none']) {
       await declare('quorum');
       await publish([`a:${order}`]);
+      await redeliver(1, 5);
       for (let starts = 0; starts < 7; starts++) {
         await spawnNode('test/brokers/programs/crashing-consumer.ts', [server.url, dbName, queue, order]).exited;
         await until(async () => (await state()).messageCount === 1 && (await state()).consumerCount === 0);
@@ -445,8 +446,21 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     await Promise.all(consumers.map(consumer => consumer.stop()));
     await dropOrm(shared);
 
-    expect(counts).toEqual([5, 5]);
+    expect(counts).toEqual([10, 10]);
   }, 120_000);
+
+  test('takes no orderly stops for a crash loop', async () => {
+    await declare('quorum');
+    await publish(['a:0']);
+    for (let starts = 0; starts < 12; starts++) {
+      await publish([`b:${starts}`]);
+      const consumer = await consume(id => id.startsWith('b') || snooze());
+      await until(() => handled.length > starts);
+      await consumer.stop();
+    }
+
+    expect(log.of('consumer_blocked')).toEqual([]);
+  });
 
   test('orders by the result of `key`, and rejects a delivery for which `key` or `read` fails', async () => {
     await declare('classic');

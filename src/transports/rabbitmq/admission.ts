@@ -63,9 +63,9 @@ export class Admission {
 
   async #isAdmitted({ messageCount }: Replies.AssertQueue): Promise<boolean> {
     const { intake, guard, ended } = this.#parts;
-    if (messageCount === 0) return true;
-
-    const isAdmitted = await guard.admit(intake.subscriptions, ended).catch(() => void intake.checkInbox());
+    const isAdmitted = await guard
+      .admit(intake.subscriptions, messageCount, ended)
+      .catch(() => void intake.checkInbox());
     if (isAdmitted === false) intake.setBlocked(crashLoop);
     return isAdmitted === true;
   }

@@ -10,25 +10,27 @@ const resetMs = 1000;
 /**
  * Keeps processes that end right after their start from using up the deliveries of all prefetched messages. Each counts
  * its subscription beforehand, because it may not live to see a delivery. After several, a consumer must first survive.
+ * Any sign that no message is at risk resets the count, so that tests and short-lived workers needn't wait.
  */
 export class CrashLoopGuard {
   /** Random, so that no process with a fixed lifetime always ends just after its subscription. */
   readonly #trustedAt = performance.now() + 15_000 + Math.random() * 15_000;
-  #counted: CounterAccess | undefined;
+  #counter: CounterAccess | undefined;
 
-  /** Whether the consumer may subscribe now. Rejects if the database fails. */
-  async admit(counter: CounterAccess, ended: AbortSignal): Promise<boolean> {
-    if (performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
+  /** Whether the consumer may subscribe to a queue without consumers now. Rejects if the database fails. */
+  async admit(counter: CounterAccess, readyMessages: number, ended: AbortSignal): Promise<boolean> {
+    if (readyMessages > 0 && performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
 
-    await (this.#counted = counter).add();
+    this.#counter = counter;
+    await (readyMessages > 0 ? counter.add() : this.reset());
     void sleep(provenAfterMs, ended).then(() => (ended.aborted ? undefined : this.reset()));
     return true;
   }
 
-  /** Never rejects. */
+  /** Has an effect once after each admission. Never rejects. */
   async reset(): Promise<void> {
-    const counter = this.#counted;
-    this.#counted = undefined;
+    const counter = this.#counter;
+    this.#counter = undefined;
     if (counter !== undefined) await settlesWithin(counter.reset(), resetMs);
   }
 }

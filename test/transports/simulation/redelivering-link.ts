@@ -26,7 +26,7 @@ export class RedeliveringLink extends Link {
 
   override async start(): Promise<Deliveries> {
     const { intake } = this;
-    // A queue without ready messages bypasses the guard against crash loops, whose wait the seed doesn't determine.
+    // A queue without ready messages passes the guard against crash loops, whose wait the seed doesn't determine.
     const state = () => ({ queue: '', messageCount: 0, consumerCount: this.#queue.subscribers.length });
     const checkQueue = () => this.request(state);
     const subscribe = () => this.request(() => this.#subscribe());
