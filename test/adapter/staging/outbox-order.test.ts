@@ -43,6 +43,7 @@ forEachDriver(driver => {
     await transactional(async em => {
       await add(em, 'a');
       await em.execute('select ? as text', ["it's set_config('role', 'x', true); set role x"]);
+      await em.execute('select ? as a, ? as b', ['C:\\', 'done; use the other door']);
     });
 
     expect(await rows()).toEqual(only('a'));

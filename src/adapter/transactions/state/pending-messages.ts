@@ -44,12 +44,16 @@ const setsTenant = startingWith(
   /use\b|(re)?set\s+(local\s+|session\s+)?"?(search_path|schema|role|authorization|all|\w+"?\."?\w+)\b/,
 );
 const callsSetConfig = /\bset_config\s*\(/i;
-const literalOrComment = /'[^'\\]*(?:\\.[^'\\]*)*'|--[^\n]*|\/\*.*?(?:\*\/|$)/gs;
+const literalOrComment = /'[^']*'|--[^\n]*|\/\*.*?(?:\*\/|$)/gs;
 
-/** A statement has its values inlined, and users' text must not count. */
+/** A statement has its values inlined, and users' text must not count, whether or not the dialect has backslash escapes. */
 function selectsTenant(sql: string): boolean {
   if (!sql.includes(';') && !callsSetConfig.test(sql)) return setsTenant.test(sql);
 
+  return hasTenantCode(sql) && hasTenantCode(sql.replace(/\\./gs, ''));
+}
+
+function hasTenantCode(sql: string): boolean {
   const code = sql.replace(literalOrComment, ' ');
   return callsSetConfig.test(code) || code.split(';').some(statement => setsTenant.test(statement));
 }
