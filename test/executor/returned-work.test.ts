@@ -94,10 +94,14 @@ forEachStore(app => {
     expect(await running).toMatchObject({ state: 'cancelled' });
   });
 
-  test('promises that nothing awaits fail the job', async () => {
-    const job = await run(plain, () => [1, 2].map(async () => {}));
+  test.each<[string, (save: () => Promise<void>) => unknown]>([
+    ['an array', save => [1, 2].map(save)],
+    ['nested arrays', save => Promise.all([[1, 2]].map(group => group.map(save)) as unknown[])],
+    ['an object', save => ({ saved: save() })],
+  ])('promises in %s fail the job, and their rejections are handled', async (_, start) => {
+    const job = await run(plain, () => start(() => Promise.reject(new Error('late'))));
 
-    expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('Promise.all(promises)') });
+    expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('which nothing awaits') });
   });
 
   test('Observables that `Promise.all()` has passed through fail the job', async () => {
@@ -177,6 +181,12 @@ forEachDriver(driver => {
     const failing = (em: EntityManager) => deferred(em).pipe(map(() => JSON.parse('{')));
 
     expect(await runTransactional(failing)).toMatchObject({ state: 'queued', notes: [] });
+  });
+
+  test('a unit of work may hand a promise to its caller in an object', async () => {
+    const { later } = await world.jobs.unitOfWork.execute(async () => ({ later: Promise.resolve(1) }));
+
+    expect(await later).toBe(1);
   });
 
   describe.each<[string, (work: (unit: { em: EntityManager }) => never) => Promise<unknown>]>([

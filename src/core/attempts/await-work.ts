@@ -29,6 +29,34 @@ export function awaitWork<T>(returned: T | PromiseLike<T>, owner: Abortable | un
   });
 }
 
+/**
+ * Like `awaitWork()`, but also refuses a promise in an object. Other callbacks may wrap one on purpose, so that their caller
+ * awaits it after the commit.
+ */
+export function awaitHandler<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined): Promise<T> {
+  return awaitWork(returned, owner).then(value => {
+    if (!isObject(value) || !silencePromises(value, true)) return value;
+
+    throw permanentRefusal(
+      'A handler returned an object with a promise, which nothing awaits. Write `await` before it.',
+    );
+  });
+}
+
+/** Whether there are any. Their transaction is about to end, and their rejections would then end the process. */
+function silencePromises(value: unknown, isInObjects: boolean, depth = 3): boolean {
+  if (isPromise(value)) return (void value.catch(() => {}), true);
+  if (!isObject(value) || depth === 0) return false;
+
+  let members: readonly unknown[] = Array.isArray(value) ? value : [];
+  if (isInObjects && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null) {
+    // Reads no getter.
+    members = Object.keys(value).map(key => Object.getOwnPropertyDescriptor(value, key)?.value as unknown);
+  }
+
+  return members.filter(member => silencePromises(member, isInObjects, depth - 1)).length > 0;
+}
+
 /** Applies `awaitWork()` to each call of `work`. Leaves anything but a function to the caller's validation. */
 export function awaitingWork<Work>(work: Work, owner: Abortable): Work {
   if (typeof work !== 'function') return work;
@@ -83,9 +111,12 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined)
 
 /** `Promise.all()` returns Observables and builders untouched. */
 function refusalOfList(values: readonly unknown[]): string | undefined {
+  if (silencePromises(values, false)) {
+    return 'an array with a promise, which nothing awaits. Return `Promise.all(promises)`.';
+  }
+
   for (const value of values) {
     if (!isObject(value)) continue;
-    if (isPromise(value)) return 'an array with a promise, which nothing awaits. Return `Promise.all(promises)`.';
     if (isObservable(value)) {
       return 'an array with an Observable, to which nothing subscribes. Return `forkJoin(observables)`.';
     }
