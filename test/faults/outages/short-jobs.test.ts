@@ -125,10 +125,13 @@ forEachDriver(driver => {
       const burst = times(10, () => app.consume(callbacks.hold));
       await eventually(() => callbacks.waiting === 6);
 
-      expect(await app.count('queued')).toBeGreaterThan(0);
-      await app.drained();
+      const left = await app.count('queued');
+      expect(left).toBeGreaterThan(0);
+      // On a busy machine, the whole backlog could outlast the `connectionTimeout` of the waiting messages.
+      await eventually(async () => (await app.count('queued')) <= Math.max(left - 50, 0));
       callbacks.open();
       await Promise.all(burst);
+      await app.drained();
       await app.expectOneAttemptEach();
     });
 
