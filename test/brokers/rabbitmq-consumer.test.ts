@@ -462,6 +462,21 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(log.of('consumer_blocked')).toEqual([]);
   });
 
+  test('takes stops for a crash loop if they come before the prefetch has arrived', async () => {
+    await declare('quorum');
+    for (const id of keyed(200)) {
+      channel.sendToQueue(queue, Buffer.from(JSON.stringify(aMessage({ id, content: 'x'.repeat(200_000) }))));
+    }
+    await channel.waitForConfirms();
+    await redeliver(200, 5);
+    for (let starts = 0; starts < 6; starts++) {
+      await until(async () => (await state()).messageCount === 200);
+      await (await consume(snooze, { key: () => 'one' })).stop();
+    }
+
+    expect(log.of('consumer_blocked')).toHaveLength(1);
+  });
+
   test('orders by the result of `key`, and rejects a delivery for which `key` or `read` fails', async () => {
     await declare('classic');
     await publish(['one', 'two', 'no-key', 'no-message']);

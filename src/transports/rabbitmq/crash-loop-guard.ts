@@ -2,7 +2,7 @@ import { settlesWithin, sleep } from '../../core/loops/waiting.ts';
 import type { CounterAccess } from '../../unit-of-work/broker-call.ts';
 
 /** So many subscriptions in a row, or redeliveries of a message, indicate a crash loop. */
-export const loopLength = 5;
+const loopLength = 5;
 /** Enough to store a whole prefetch of messages that are near their delivery limit. */
 const provenAfterMs = 10_000;
 const resetMs = 1000;
@@ -16,19 +16,31 @@ export class CrashLoopGuard {
   /** Random, so that no process with a fixed lifetime always ends just after its subscription. */
   readonly #trustedAt = performance.now() + 15_000 + Math.random() * 15_000;
   #counter: CounterAccess | undefined;
+  #ready = 0;
+  #received = 0;
 
   /** Whether the consumer may subscribe to a queue without consumers now. Rejects if the database fails. */
   async admit(counter: CounterAccess, readyMessages: number, ended: AbortSignal): Promise<boolean> {
     if (readyMessages > 0 && performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
 
-    this.#counter = counter;
-    await (readyMessages > 0 ? counter.add() : this.reset());
-    void sleep(provenAfterMs, ended).then(() => (ended.aborted ? undefined : this.reset()));
+    [this.#counter, this.#ready, this.#received] = [counter, readyMessages, 0];
+    await (readyMessages > 0 ? counter.add() : this.#reset());
+    void sleep(provenAfterMs, ended).then(() => (ended.aborted ? undefined : this.#reset()));
     return true;
   }
 
-  /** Has an effect once after each admission. Never rejects. */
-  async reset(): Promise<void> {
+  /** Call it for each delivery before a stop. A queue delivers returned messages first, so the first one shows any risk. */
+  delivered(redeliveries: number): void {
+    if (this.#received++ === 0 && redeliveries < loopLength) void this.#reset();
+  }
+
+  /** Call it after an orderly stop. That stores the messages near their limit, but only those that had arrived. Never rejects. */
+  async stopped(prefetch: number): Promise<void> {
+    if (this.#received >= Math.min(this.#ready, prefetch)) await this.#reset();
+  }
+
+  /** Has an effect once after each admission. */
+  async #reset(): Promise<void> {
     const counter = this.#counter;
     this.#counter = undefined;
     if (counter !== undefined) await settlesWithin(counter.reset(), resetMs);
