@@ -98,10 +98,15 @@ forEachStore(app => {
     ['an array', save => [1, 2].map(save)],
     ['nested arrays', save => Promise.all([[1, 2]].map(group => group.map(save)) as unknown[])],
     ['an object', save => ({ saved: save() })],
+    ['a map', save => new Map([[1, save()]])],
   ])('promises in %s fail the job, and their rejections are handled', async (_, start) => {
     const job = await run(plain, () => start(() => Promise.reject(new Error('late'))));
 
     expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('which nothing awaits') });
+  });
+
+  test('a nested Observable fails the job', async () => {
+    expect(await run(plain, () => [{ sent: EMPTY }])).toMatchObject({ state: 'failed' });
   });
 
   test('Observables that `Promise.all()` has passed through fail the job', async () => {
@@ -181,6 +186,18 @@ forEachDriver(driver => {
     const failing = (em: EntityManager) => deferred(em).pipe(map(() => JSON.parse('{')));
 
     expect(await runTransactional(failing)).toMatchObject({ state: 'queued', notes: [] });
+  });
+
+  test.each([1, 3])('a batch of %i jobs fails if its results contain promises', async count => {
+    const ids = ['a', 'b', 'c'].slice(0, count);
+    const handle = transactionalBatch(
+      { size: 10 },
+      (_, jobs) => jobs.map(() => ({ booked: Promise.resolve() })) as never,
+    );
+    await world.jobs.submit(ids.map(id => plain.create({}, { id })));
+    await world.executor([world.jobs.handler(plain, handle as never)]).runUntilIdle();
+
+    for (const id of ids) expect(await world.job(id)).toMatchObject({ state: 'failed' });
   });
 
   test('a unit of work may hand a promise to its caller in an object', async () => {

@@ -1,4 +1,4 @@
-import { isPromise } from 'node:util/types';
+import { isMap, isPromise, isSet } from 'node:util/types';
 import { permanentRefusal } from '../basics/handler-errors.ts';
 
 /** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
@@ -18,43 +18,27 @@ export interface Abortable {
  * @throws as a rejection, PermanentError for a query builder or iterator; the signal's reason if it ends a subscription
  */
 export function awaitWork<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined): Promise<T> {
+  return awaitChecked(returned, owner, false);
+}
+
+/**
+ * Like `awaitWork()`, but also refuses work in a plain object. Other callbacks may wrap it on purpose, so that their caller
+ * awaits it after the commit.
+ */
+export function awaitHandler<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined): Promise<T> {
+  return awaitChecked(returned, owner, true);
+}
+
+function awaitChecked<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined, isHandler: boolean): Promise<T> {
   return Promise.resolve(returned).then(value => {
     if (!isObject(value)) return value;
-    if (isObservable(value)) return awaitWork(lastValueOf(value, owner) as Promise<T>, owner);
+    if (isObservable(value)) return awaitChecked(lastValueOf(value, owner) as Promise<T>, owner, isHandler);
 
-    const refusal = Array.isArray(value) ? refusalOfList(value) : refusalOf(value);
+    const refusal = refusalOf(value, isHandler);
     if (refusal !== undefined) throw permanentRefusal(`A handler or callback returned ${refusal}`);
 
     return value;
   });
-}
-
-/**
- * Like `awaitWork()`, but also refuses a promise in an object. Other callbacks may wrap one on purpose, so that their caller
- * awaits it after the commit.
- */
-export function awaitHandler<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined): Promise<T> {
-  return awaitWork(returned, owner).then(value => {
-    if (!isObject(value) || !silencePromises(value, true)) return value;
-
-    throw permanentRefusal(
-      'A handler returned an object with a promise, which nothing awaits. Write `await` before it.',
-    );
-  });
-}
-
-/** Whether there are any. Their transaction is about to end, and their rejections would then end the process. */
-function silencePromises(value: unknown, isInObjects: boolean, depth = 3): boolean {
-  if (isPromise(value)) return (void value.catch(() => {}), true);
-  if (!isObject(value) || depth === 0) return false;
-
-  let members: readonly unknown[] = Array.isArray(value) ? value : [];
-  if (isInObjects && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null) {
-    // Reads no getter.
-    members = Object.keys(value).map(key => Object.getOwnPropertyDescriptor(value, key)?.value as unknown);
-  }
-
-  return members.filter(member => silencePromises(member, isInObjects, depth - 1)).length > 0;
 }
 
 /** Applies `awaitWork()` to each call of `work`. Leaves anything but a function to the caller's validation. */
@@ -109,26 +93,34 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined)
   }
 }
 
-/** `Promise.all()` returns Observables and builders untouched. */
-function refusalOfList(values: readonly unknown[]): string | undefined {
-  if (silencePromises(values, false)) {
-    return 'an array with a promise, which nothing awaits. Return `Promise.all(promises)`.';
+/** Also looks into collections, because `Promise.all()` returns Observables, builders and nested promises untouched. */
+function refusalOf(value: object, entersObjects: boolean, depth = 3): string | undefined {
+  let refusal = ownRefusalOf(value);
+  for (const member of depth > 0 ? membersOf(value, entersObjects) : []) {
+    // It continues after a refusal, to handle the rejections of all promises.
+    const found = isObject(member) ? refusalOf(member, entersObjects, depth - 1) : undefined;
+    if (found !== undefined) refusal ??= `${Array.isArray(value) ? 'an array' : 'an object'} with ${found}`;
   }
 
-  for (const value of values) {
-    if (!isObject(value)) continue;
-    if (isObservable(value)) {
-      return 'an array with an Observable, to which nothing subscribes. Return `forkJoin(observables)`.';
-    }
-
-    const refusal = refusalOf(value);
-    if (refusal !== undefined) return `an array with ${refusal}`;
-  }
-
-  return undefined;
+  return refusal;
 }
 
-function refusalOf(value: object): string | undefined {
+function membersOf(value: object, entersObjects: boolean): Iterable<unknown> {
+  if (Array.isArray(value)) return value;
+  if (isMap(value) || isSet(value)) return value.values();
+
+  const isPlain = entersObjects && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+  // Descriptors run no getter.
+  return isPlain ? Object.keys(value).map(key => Object.getOwnPropertyDescriptor(value, key)?.value as unknown) : [];
+}
+
+function ownRefusalOf(value: object): string | undefined {
+  if (isPromise(value)) {
+    // Its transaction is about to end, and its rejection would then end the process.
+    value.catch(() => {});
+    return 'a promise, which nothing awaits. Await it, as with `Promise.all(promises)`, and return only its result.';
+  }
+  if (isObservable(value)) return 'an Observable, to which nothing subscribes. Return `forkJoin(observables)`.';
   if (hasMethod(value, 'execute') && isUnexecutedBuilder(value)) {
     return 'a query builder instead of its result. Write `await builder.execute()`, and do not return the builder.';
   }

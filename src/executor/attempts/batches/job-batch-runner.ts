@@ -1,4 +1,4 @@
-import { awaitWork } from '../../../core/attempts/await-work.ts';
+import { awaitHandler } from '../../../core/attempts/await-work.ts';
 import type { JobBatching } from '../../../core/attempts/batch-handler.ts';
 import type { AttemptAbortedError } from '../../../core/attempts/handler.ts';
 import { loggableError } from '../../../core/basics/error-text.ts';
@@ -208,7 +208,7 @@ export class JobBatchRunner<Em> {
 
     return parts.completion.commit(parts.lazy.em, async em => {
       const jobs = Object.freeze([batchedJob(member, job.payload, job.signal)]);
-      return resultsOf(await awaitWork(batching.work(em, jobs), member.run), 1, definition)[0];
+      return resultsOf(await awaitHandler(batching.work(em, jobs), member.run), 1, definition)[0];
     });
   }
 

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { awaitWork } from '../../../core/attempts/await-work.ts';
+import { awaitHandler } from '../../../core/attempts/await-work.ts';
 import { runShared } from '../../../core/contracts/batch-transaction.ts';
 import type { CompleteEnvironment, Tenant } from '../../../core/contracts/executor-contract.ts';
 import type { LazyEm } from '../../../core/contracts/executor-environment.ts';
@@ -109,7 +109,7 @@ export class SharedTransaction<Em> {
 
     // No member counts as the caller of `cancelBySubject()`. If that reaches one, the batch is split.
     const work = () =>
-      callingAttempt.run(undefined, () => awaitWork(batching.work(em, Object.freeze(jobs)), this.#aborted));
+      callingAttempt.run(undefined, () => awaitHandler(batching.work(em, Object.freeze(jobs)), this.#aborted));
     return resultsOf(await completingJobs.run(attempts, () => runShared(em, work)), jobs.length, definition);
   }
 
