@@ -73,6 +73,8 @@ describeWithKafka('Kafka consumers', () => {
       expect(byKey(await service.untilEffects(200))).toEqual(byKey(idsOf(20, 10)));
       expect(await service.isHealthy()).toBe(false);
       isBroken = false;
+      // One key runs singly, so a busy machine needs more than one wait for the whole backlog.
+      for (const total of [500, 800, 1100]) await service.untilEffects(total);
       expect((await service.untilEffects(1400)).slice(200)).toEqual(idsOf(1, 1200, 'hot'));
       await eventually(() => service.isHealthy());
     });
