@@ -106,7 +106,7 @@ function refusalOf(value: object, entersObjects: boolean, depth = 3): string | u
 }
 
 function membersOf(value: object, entersObjects: boolean): Iterable<unknown> {
-  if (Array.isArray(value)) return value;
+  if (Array.isArray(value)) return value as unknown[];
   if (isMap(value) || isSet(value)) return value.values();
 
   const isPlain = entersObjects && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
