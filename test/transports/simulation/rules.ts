@@ -231,16 +231,23 @@ export class Rules {
 
   /** Any other dead letter holds its key. */
   #hasLeftLine(sent: Sent): boolean {
-    const { hasGivenUp, isDropped } = this.fateOf(sent);
-    // Only a stored message can hold its key against later ones that are stored at the delivery limit.
-    const isOnlyListed = !this.#mustBeStored(sent) && this.#hasComeNearLimit(sent);
-    return this.#isDone(sent) || isDropped || isOnlyListed || (hasGivenUp && this.#isStored(sent));
+    const { hasGivenUp, isDropped, isDuplicated } = this.fateOf(sent);
+    // An unreadable delivery has no id, so a copy that is published after the fix replaces it, behind the later messages.
+    const hasMoved = sent.defect === 'unreadable' && isDuplicated;
+    const isOut = isDropped || hasMoved || this.#isUnstoredAtLimit(sent);
+    return this.#isDone(sent) || isOut || (hasGivenUp && this.#isStored(sent));
+  }
+
+  /** Only a stored message can hold its key against later ones that are stored at the delivery limit. */
+  #isUnstoredAtLimit(sent: Sent): boolean {
+    return (!this.#mustBeStored(sent) || sent.defect === 'conflicting') && this.#hasComeNearLimit(sent);
   }
 
   #checkReplayOrder(sent: Sent, request: readonly Sent[]): void {
     for (const earlier of request.slice(0, request.indexOf(sent)).filter(({ key }) => key === sent.key)) {
-      // If its first delivery couldn't be stored, it may have the later position of its duplicate.
-      if (earlier.defect === 'unstorable' && this.fateOf(earlier).isDuplicated) continue;
+      // If its first delivery couldn't be stored or read, it may have the later position of its duplicate.
+      if ((earlier.defect === 'unstorable' || earlier.defect === 'unreadable') && this.fateOf(earlier).isDuplicated)
+        continue;
 
       const isPending =
         this.fateOf(earlier).replayedWith === request &&
@@ -262,7 +269,7 @@ export class Rules {
     if (pair[0]!.partition !== pair[1]!.partition) return true;
 
     // The key has moved on from a dropped message, which its last holder may still run.
-    return a.process !== b.process && pair.some(sent => this.fateOf(sent).isDropped);
+    return a.process !== b.process && pair.some(sent => this.fateOf(sent).isDropped || this.#isUnstoredAtLimit(sent));
   }
 
   /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */

@@ -110,7 +110,8 @@ export class VirtualTime {
   }
 }
 
-/** Takes two turns of the event loop, because the library's `nextTurn()` ignores replaced timers. */
-function settlePromises(): Promise<void> {
-  return new Promise(resolve => realImmediate(() => realImmediate(resolve)));
+/** The library's `nextTurn()` ignores replaced timers. A loop that resumed after the next timer would get that one's owner. */
+async function settlePromises(): Promise<void> {
+  do await new Promise(resolve => realImmediate(resolve));
+  while (process.getActiveResourcesInfo().includes('Immediate'));
 }
