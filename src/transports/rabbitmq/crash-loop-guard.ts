@@ -24,7 +24,8 @@ export class CrashLoopGuard {
     if (readyMessages > 0 && performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
 
     [this.#counter, this.#ready, this.#received] = [counter, readyMessages, 0];
-    await (readyMessages > 0 ? counter.add() : this.#reset());
+    if (readyMessages > 0) await counter.add();
+    else void this.#reset();
     void sleep(provenAfterMs, ended).then(() => (ended.aborted ? undefined : this.#reset()));
     return true;
   }
@@ -36,13 +37,13 @@ export class CrashLoopGuard {
 
   /** Call it after an orderly stop. That stores the messages near their limit, but only those that had arrived. Never rejects. */
   async stopped(prefetch: number): Promise<void> {
-    if (this.#received >= Math.min(this.#ready, prefetch)) await this.#reset();
+    if (this.#received >= Math.min(this.#ready, prefetch)) await settlesWithin(this.#reset(), resetMs);
   }
 
-  /** Has an effect once after each admission. */
+  /** Has an effect once after each admission. Never rejects. */
   async #reset(): Promise<void> {
     const counter = this.#counter;
     this.#counter = undefined;
-    if (counter !== undefined) await settlesWithin(counter.reset(), resetMs);
+    await counter?.reset().catch(() => {});
   }
 }
