@@ -135,8 +135,8 @@ export class Rules {
     const holder = this.fateOf(sent).holders.get(process)!;
     if (this.#setup.broker !== 'partitioned' || holder.handles.some(({ isOpen }) => isOpen)) return;
 
-    // Storing its dead letter belongs to the try, and an outage repeats both.
-    if (!process.hasLostDatabase) holder.lateTries++;
+    // Storing its dead letter belongs to the try, and an outage repeats both. A held key's check may precede a finished one's try.
+    if (!process.hasLostDatabase && !this.fateOf(sent).hasEffect) holder.lateTries++;
     // A duplicate without a key can be a record of another partition.
     const records = sent.key === null ? Math.min(holder.handles.length, this.#setup.partitions) : 1;
     this.check(holder.lateTries <= records, 'a record is not retried after its partition was revoked', sent.label);
@@ -231,9 +231,10 @@ export class Rules {
 
   /** Any other dead letter holds its key. */
   #hasLeftLine(sent: Sent): boolean {
-    const { hasGivenUp, isDropped, isDuplicated } = this.fateOf(sent);
-    // An unreadable delivery has no id, so a copy that is published after the fix replaces it, behind the later messages.
-    const hasMoved = sent.defect === 'unreadable' && isDuplicated;
+    const { hasGivenUp, isDropped, isDuplicated, holders } = this.fateOf(sent);
+    // An unreadable delivery has no id, so a copy that arrives after the fix replaces it, behind the later messages.
+    const hasCopy = isDuplicated || (this.#setup.broker === 'partitioned' && holders.size > 1);
+    const hasMoved = sent.defect === 'unreadable' && hasCopy;
     const isOut = isDropped || hasMoved || this.#isUnstoredAtLimit(sent);
     return this.#isDone(sent) || isOut || (hasGivenUp && this.#isStored(sent));
   }
@@ -248,6 +249,7 @@ export class Rules {
       // If its first delivery couldn't be stored or read, it may have the later position of its duplicate.
       if ((earlier.defect === 'unstorable' || earlier.defect === 'unreadable') && this.fateOf(earlier).isDuplicated)
         continue;
+      if (this.#isUnstoredAtLimit(earlier)) continue;
 
       const isPending =
         this.fateOf(earlier).replayedWith === request &&
@@ -268,8 +270,10 @@ export class Rules {
   #mayOverlap(pair: readonly Sent[], a: Callback, b: Callback): boolean {
     if (pair[0]!.partition !== pair[1]!.partition) return true;
 
-    // The key has moved on from a dropped message, which its last holder may still run.
-    return a.process !== b.process && pair.some(sent => this.fateOf(sent).isDropped || this.#isUnstoredAtLimit(sent));
+    // The key has moved on from such a message, so one of the two may still run in the last receiver.
+    const hasLeft = (sent: Sent) =>
+      this.fateOf(sent).isDropped || this.fateOf(sent).hasGivenUp || this.#isUnstoredAtLimit(sent);
+    return a.process !== b.process && pair.some(hasLeft);
   }
 
   /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */

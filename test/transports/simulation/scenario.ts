@@ -142,9 +142,13 @@ async function recover(world: World): Promise<void> {
   await untilCleared(world, ['consumer_blocked', ...(setup.maxAckPending === 1 ? ['consumer_full'] : [])]);
 
   const first = broker.unfinished().filter((sent, _, all) => all.find(other => sharesLine(sent, other)) === sent);
-  if (first.some(sent => isBlocked(sent) && world.defectOf(sent) !== null)) {
-    await untilReported(world, 'consumer_blocked');
-  }
+  const blocked = first.filter(sent => isBlocked(sent) && world.defectOf(sent) !== null);
+  // The broker may still drop one that a crashed process held on its last delivery.
+  await world.until('a problem is reported', () =>
+    world.replicas.some(({ problems }) => problems.includes('consumer_blocked'))
+      ? []
+      : blocked.filter(sent => !rules.fateOf(sent).isDropped),
+  );
 }
 
 /** Each causes one problem for as long as it takes a replica to report it. */

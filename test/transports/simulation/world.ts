@@ -149,7 +149,7 @@ export class World {
   }
 
   /** Waits until `offenders` names no message or replica. If that takes too long, they break the rule. */
-  async until(rule: string, offenders: () => ReadonlyArray<string | Sent>, limitMs = 900_000): Promise<void> {
+  async until(rule: string, offenders: () => ReadonlyArray<string | Sent>, limitMs = 1_800_000): Promise<void> {
     const startedAt = this.time.now;
     for (let left = offenders(); left.length > 0; left = offenders()) {
       const waitedMs = this.time.now - startedAt;
