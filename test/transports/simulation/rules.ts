@@ -247,9 +247,8 @@ export class Rules {
   #checkReplayOrder(sent: Sent, request: readonly Sent[]): void {
     for (const earlier of request.slice(0, request.indexOf(sent)).filter(({ key }) => key === sent.key)) {
       // If its first delivery couldn't be stored or read, it may have the later position of its duplicate.
-      if ((earlier.defect === 'unstorable' || earlier.defect === 'unreadable') && this.fateOf(earlier).isDuplicated)
-        continue;
-      if (this.#isUnstoredAtLimit(earlier)) continue;
+      const mayMove = earlier.defect === 'unstorable' || earlier.defect === 'unreadable';
+      if ((mayMove && this.fateOf(earlier).isDuplicated) || this.#isUnstoredAtLimit(earlier)) continue;
 
       const isPending =
         this.fateOf(earlier).replayedWith === request &&
