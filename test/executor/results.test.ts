@@ -176,7 +176,6 @@ describe.each<Driver | 'memory'>([...drivers, 'memory'])('%s', kind => {
     ['undefined', undefined, 'returned undefined'],
     ['NaN', NaN, 'the result is NaN'],
     ['a BigInt', 1n, 'the result is a bigint'],
-    ['a promise in an object', { a: Promise.resolve() }, '`a` is an instance of Promise'],
     ['a Map', { a: new Map() }, '`a` is an instance of Map'],
     ['more than 1,000,000 bytes', 'ä'.repeat(500_000), '1,000,000 bytes'],
   ])('%s is not a valid result', async (_, value, message) => {

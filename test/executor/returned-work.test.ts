@@ -105,6 +105,15 @@ forEachStore(app => {
     expect(job).toMatchObject({ state: 'failed', lastError: expect.stringContaining('which nothing awaits') });
   });
 
+  test('an Observable that emits work fails the job', async () => {
+    expect(await run(plain, () => of(EMPTY, EMPTY))).toMatchObject({ lastError: expect.stringContaining('concatMap') });
+  });
+
+  test('lazy promises in an array, such as the builders of knex, fail the job', async () => {
+    // oxlint-disable-next-line unicorn/no-thenable
+    expect(await run(plain, () => [{ then() {} }])).toMatchObject({ state: 'failed' });
+  });
+
   test('a nested Observable fails the job', async () => {
     expect(await run(plain, () => [{ sent: EMPTY }])).toMatchObject({ state: 'failed' });
   });

@@ -1,5 +1,5 @@
-import { isMap, isPromise, isSet } from 'node:util/types';
 import { permanentRefusal } from '../basics/handler-errors.ts';
+import { isStandIn } from '../job/lost-values.ts';
 
 /** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
 export interface Abortable {
@@ -64,6 +64,9 @@ function isObservable(value: object): value is Observable {
   );
 }
 
+const droppedWork =
+  'A handler or callback returned an Observable that emits work, which nothing awaits. Write `concatMap` instead of `map`.';
+
 async function lastValueOf(observable: Observable, owner: Abortable | undefined): Promise<unknown> {
   const signal = owner?.signal;
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
@@ -82,7 +85,13 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined)
   signal?.addEventListener('abort', abort);
   try {
     subscription = observable.subscribe({
-      next: value => (last = value),
+      next(value) {
+        // Only the last value is awaited.
+        const dropped = isObject(last) ? refusalOf(last, false) : undefined;
+        if (dropped !== undefined) reject(permanentRefusal(droppedWork));
+        if (value instanceof Promise) value.catch(() => {});
+        last = value;
+      },
       error: reject,
       complete: () => resolve(last),
     });
@@ -106,18 +115,20 @@ function refusalOf(value: object, entersObjects: boolean, depth = 3): string | u
 }
 
 function membersOf(value: object, entersObjects: boolean): Iterable<unknown> {
-  if (Array.isArray(value)) return value as unknown[];
-  if (isMap(value) || isSet(value)) return value.values();
+  if (isStandIn(value)) return [];
+  if (value instanceof Map || value instanceof Set) return value.values();
 
-  const isPlain = entersObjects && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+  const isPlain = () => Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+  if (!Array.isArray(value) && !(entersObjects && isPlain())) return [];
+
   // Descriptors run no getter.
-  return isPlain ? Object.keys(value).map(key => Object.getOwnPropertyDescriptor(value, key)?.value as unknown) : [];
+  return Object.keys(value).map(key => Object.getOwnPropertyDescriptor(value, key)?.value as unknown);
 }
 
 function ownRefusalOf(value: object): string | undefined {
-  if (isPromise(value)) {
-    // Its transaction is about to end, and its rejection would then end the process.
-    value.catch(() => {});
+  if (hasMethod(value, 'then')) {
+    // Its transaction is about to end, and its rejection would then end the process. A builder of knex would start.
+    if (value instanceof Promise) value.catch(() => {});
     return 'a promise, which nothing awaits. Await it, as with `Promise.all(promises)`, and return only its result.';
   }
   if (isObservable(value)) return 'an Observable, to which nothing subscribes. Return `forkJoin(observables)`.';

@@ -171,6 +171,10 @@ function isLostPrimitive(value: unknown): value is Record<string, string> {
 
 const standIns = new WeakMap<object, string>();
 
+export function isStandIn(value: object): boolean {
+  return standIns.has(value);
+}
+
 /** `await`, `JSON.stringify`, RxJS and NestJS look for these in any value that is passed on. */
 const probedKeys: readonly PropertyKey[] = ['then', 'toJSON', 'constructor', 'subscribe', 'lift', Symbol.toStringTag];
 
