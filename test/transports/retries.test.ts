@@ -53,7 +53,8 @@ test('a callback that loses its lease is logged, and its message is retried', ()
     world.fix();
     await world.time.sleep(10_000);
 
-    expect(world.logged('message_not_handled')).toMatchObject([{ messageId: sent.id }]);
+    // The first entry is the outage's.
+    expect(world.logged('message_not_handled')).toMatchObject([{ messageId: undefined }, { messageId: sent.id }]);
     expect(world.rules.fateOf(sent).answers).toEqual(['ack']);
   }));
 

@@ -1,9 +1,9 @@
 import { permanentRefusal } from '../../core/basics/handler-errors.ts';
 import type { Message } from '../../core/messages/message.ts';
 import type { Envelope, StoredMessage } from '../../unit-of-work/broker-call.ts';
-import { busyFor, tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
+import { tryResultFor, type TryResult } from '../../unit-of-work/broker-inbox.ts';
 import type { Source } from '../source.ts';
-import { DeadLetterKeeper, type KeeperParts } from './dead-letter-keeper.ts';
+import { busyFor, DeadLetterKeeper, type KeeperParts } from './dead-letter-keeper.ts';
 import { letterFor, type Arrival } from './letters.ts';
 
 export interface StoredDeliveriesParts<Delivery> extends KeeperParts {
