@@ -110,7 +110,6 @@ forEachStore(app => {
   });
 
   test('lazy promises in an array, such as the builders of knex, fail the job', async () => {
-    // oxlint-disable-next-line unicorn/no-thenable
     expect(await run(plain, () => [{ then() {} }])).toMatchObject({ state: 'failed' });
   });
 
