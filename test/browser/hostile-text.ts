@@ -41,6 +41,10 @@ export async function fillWithHostileText(jobs: Jobs, { em }: Pick<MikroORM, 'em
     insert into durable_inbox_content (message_id, consumer, source, ordering_key, ordered, ordinal, state, due_at, document)
     select message_id, consumer, 'queue', 'key', true, 1, 'queued', 1, '{}' from durable_inbox_message where state <> 'processed'
   `);
+  await run(`
+    update durable_inbox_content set state = 'stored', token = 'holds', due_at = null
+    where message_id = (select max(message_id) from durable_inbox_message where state = 'dead_lettered')
+  `);
   const tables = await run<Array<{ name: string }>>(`select name from sqlite_master where name like 'durable_%' and type = 'table'`); // prettier-ignore
   for (const { name: table } of tables) {
     const columns = await run<Column[]>(`select name, type from pragma_table_info('${table}')`);
