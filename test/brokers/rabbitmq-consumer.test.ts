@@ -474,14 +474,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       await (await consume(snooze, { key: () => 'one' })).stop();
     }
 
-    // A short-lived worker lets its successor in.
-    const [waiting, since] = [await consume(), performance.now()];
-    await eventually(() => performance.now() > since + 3000 && log.of('consumer_blocked').length === 2);
-    await waiting.stop();
-    await consume();
-    await until(() => handled.length > 0);
-
-    expect(log.of('consumer_blocked')).toHaveLength(2);
+    expect(log.of('consumer_blocked')).toHaveLength(1);
   });
 
   test('orders by the result of `key`, and rejects a delivery for which `key` or `read` fails', async () => {

@@ -7,31 +7,25 @@ type Counter = Intake<never>['subscriptions'];
 const loopLength = 5;
 /** Enough to store a whole prefetch of messages that are near their delivery limit. */
 const provenAfterMs = 10_000;
-/** A waiting consumer that is stopped after this time has shown that its process no longer fails at its start. */
-const survivedAfterMs = 3000;
 const resetMs = 1000;
 
 /**
  * Keeps processes that end right after their start from using up the deliveries of all prefetched messages. Each counts
  * its subscription beforehand, because it may not live to see a delivery. After several, a consumer must first survive.
- * Any sign that no message is at risk resets the count, so that tests and short-lived workers needn't wait.
+ * Only an admitted consumer resets the count, because only it can see that no message is at risk.
  */
 export class CrashLoopGuard {
-  readonly #startedAt = performance.now();
   /** Differs at each start, so that no process with a fixed lifetime always ends just after its subscription. */
-  readonly #waitMs = 15_000 + ((performance.timeOrigin * 1000) % 15_000);
+  readonly #trustedAt = performance.now() + 15_000 + ((performance.timeOrigin * 1000) % 15_000);
   #counter: Counter | undefined;
   #ready = 0;
   #received = 0;
-  #isWaiting = false;
 
   /** Whether the consumer may subscribe to a queue without consumers now. Rejects if the database fails. */
   async admit(counter: Counter, readyMessages: number, ended: AbortSignal): Promise<boolean> {
-    const isAtRisk = readyMessages > 0 && performance.now() < this.#startedAt + this.#waitMs;
-    this.#isWaiting = isAtRisk && (await counter.read()) >= loopLength;
-    [this.#counter, this.#ready, this.#received] = [counter, readyMessages, 0];
-    if (this.#isWaiting) return false;
+    if (readyMessages > 0 && performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
 
+    [this.#counter, this.#ready, this.#received] = [counter, readyMessages, 0];
     if (readyMessages > 0) await counter.add();
     else void this.#reset();
     void sleep(provenAfterMs, ended).then(() => (ended.aborted ? undefined : this.#reset()));
@@ -45,10 +39,7 @@ export class CrashLoopGuard {
 
   /** Call it after an orderly stop. That stores the messages near their limit, but only those that had arrived. Never rejects. */
   async stopped(prefetch: number): Promise<void> {
-    const isSafe = this.#isWaiting
-      ? performance.now() >= this.#startedAt + survivedAfterMs
-      : this.#received >= Math.min(this.#ready, prefetch);
-    if (isSafe) await settlesWithin(this.#reset(), resetMs);
+    if (this.#received >= Math.min(this.#ready, prefetch)) await settlesWithin(this.#reset(), resetMs);
   }
 
   /** Has an effect once after each admission. Never rejects. */
