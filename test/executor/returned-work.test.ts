@@ -109,6 +109,21 @@ forEachStore(app => {
     expect(await run(plain, () => of(EMPTY, EMPTY))).toMatchObject({ lastError: expect.stringContaining('concatMap') });
   });
 
+  test('promises inside the values of an Observable fail the job, and their rejections are handled', async () => {
+    const sendAll = () => of(1, 2, 3).pipe(map(n => ({ mail: n < 3 && Promise.reject(new Error('late')) })));
+
+    expect(await run(plain, sendAll)).toMatchObject({ lastError: expect.stringContaining('concatMap') });
+  });
+
+  test("an Observable may emit a step's value that was an error", async () => {
+    const job = await run(flow, async job => {
+      const caught = await job.step('s', () => new Error('caught') as never);
+      return of(caught, caught, 1);
+    });
+
+    expect(job).toMatchObject({ state: 'succeeded' });
+  });
+
   test('lazy promises in an array, such as the builders of knex, fail the job', async () => {
     expect(await run(plain, () => [{ then() {} }])).toMatchObject({ state: 'failed' });
   });

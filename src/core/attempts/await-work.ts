@@ -32,7 +32,7 @@ export function awaitHandler<T>(returned: T | PromiseLike<T>, owner: Abortable |
 function awaitChecked<T>(returned: T | PromiseLike<T>, owner: Abortable | undefined, isHandler: boolean): Promise<T> {
   return Promise.resolve(returned).then(value => {
     if (!isObject(value)) return value;
-    if (isObservable(value)) return awaitChecked(lastValueOf(value, owner) as Promise<T>, owner, isHandler);
+    if (isObservable(value)) return awaitChecked(lastValueOf(value, owner, isHandler) as Promise<T>, owner, isHandler);
 
     const refusal = refusalOf(value, isHandler);
     if (refusal !== undefined) throw permanentRefusal(`A handler or callback returned ${refusal}`);
@@ -67,7 +67,7 @@ function isObservable(value: object): value is Observable {
 const droppedWork =
   'A handler or callback returned an Observable that emits work, which nothing awaits. Write `concatMap` instead of `map`.';
 
-async function lastValueOf(observable: Observable, owner: Abortable | undefined): Promise<unknown> {
+async function lastValueOf(observable: Observable, owner: Abortable | undefined, isHandler: boolean): Promise<unknown> {
   const signal = owner?.signal;
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
   const abort = () => {
@@ -80,16 +80,22 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined)
   }
 
   let last: unknown;
+  let hasWork = false;
   let subscription: ReturnType<Observable['subscribe']> | undefined;
 
   signal?.addEventListener('abort', abort);
   try {
     subscription = observable.subscribe({
       next(value) {
-        // Only the last value is awaited.
-        const dropped = isObject(last) ? refusalOf(last, false) : undefined;
-        if (dropped !== undefined) reject(permanentRefusal(droppedWork));
-        if (value instanceof Promise) value.catch(() => {});
+        try {
+          // Only the last value is awaited.
+          if (hasWork) reject(permanentRefusal(droppedWork));
+          // `scan()` emits a growing collection again and again, which is inspected once, at the end.
+          hasWork = value !== last && isObject(value) && refusalOf(value, isHandler) !== undefined;
+        } catch (error) {
+          // RxJS would rethrow it from a timer.
+          reject(error);
+        }
         last = value;
       },
       error: reject,
