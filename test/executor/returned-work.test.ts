@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
-import { defer, EMPTY, map, Observable, of, throwError } from 'rxjs';
+import { defer, EMPTY, endWith, ignoreElements, map, Observable, of, scan, throwError } from 'rxjs';
 import type { WorkflowMethods } from '../../src/core/attempts/step-methods.ts';
 import {
   defineJob,
@@ -113,6 +113,16 @@ forEachStore(app => {
     const sendAll = () => of(1, 2, 3).pipe(map(n => ({ mail: n < 3 && Promise.reject(new Error('late')) })));
 
     expect(await run(plain, sendAll)).toMatchObject({ lastError: expect.stringContaining('concatMap') });
+  });
+
+  test('work that is added to a repeated value fails the job', async () => {
+    const collect = scan((all: unknown[], n: number) => (n > 1 && all.push(EMPTY), all), []);
+
+    expect(await run(plain, () => of(1, 2).pipe(collect, endWith('done')))).toMatchObject({ state: 'failed' });
+  });
+
+  test('an Observable that emits work may end with `ignoreElements()`', async () => {
+    expect(await run(plain, () => of(EMPTY, EMPTY).pipe(ignoreElements()))).toMatchObject({ state: 'succeeded' });
   });
 
   test("an Observable may emit a step's value that was an error", async () => {

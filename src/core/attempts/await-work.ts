@@ -65,7 +65,8 @@ function isObservable(value: object): value is Observable {
 }
 
 const droppedWork =
-  'A handler or callback returned an Observable that emits work, which nothing awaits. Write `concatMap` instead of `map`.';
+  'A handler or callback returned an Observable that emits work, which nothing awaits. Write `concatMap` instead of `map`. ' +
+  'If the pipeline does await it, end that with `ignoreElements()`.';
 
 async function lastValueOf(observable: Observable, owner: Abortable | undefined, isHandler: boolean): Promise<unknown> {
   const signal = owner?.signal;
@@ -80,7 +81,8 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined,
   }
 
   let last: unknown;
-  let hasWork = false;
+  let [hasWork, isRepeated] = [false, false];
+  const containsWork = (value: unknown) => isObject(value) && refusalOf(value, isHandler) !== undefined;
   let subscription: ReturnType<Observable['subscribe']> | undefined;
 
   signal?.addEventListener('abort', abort);
@@ -88,10 +90,10 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined,
     subscription = observable.subscribe({
       next(value) {
         try {
-          // Only the last value is awaited.
-          if (hasWork) reject(permanentRefusal(droppedWork));
-          // `scan()` emits a growing collection again and again, which is inspected once, at the end.
-          hasWork = value !== last && isObject(value) && refusalOf(value, isHandler) !== undefined;
+          // Only the last value is awaited. `scan()` repeats a growing collection, so that is inspected first and last.
+          if (hasWork || (isRepeated && value !== last && containsWork(last))) reject(permanentRefusal(droppedWork));
+          isRepeated = value === last;
+          hasWork = !isRepeated && containsWork(value);
         } catch (error) {
           // RxJS would rethrow it from a timer.
           reject(error);
