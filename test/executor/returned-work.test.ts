@@ -230,7 +230,8 @@ forEachDriver(driver => {
     await world.jobs.submit(ids.map(id => plain.create({}, { id })));
     await world.executor([world.jobs.handler(plain, handle as never)]).runUntilIdle();
 
-    for (const id of ids) expect(await world.job(id)).toMatchObject({ state: 'failed' });
+    const refused = { state: 'failed', lastError: expect.stringContaining('which nothing awaits') };
+    for (const id of ids) expect(await world.job(id)).toMatchObject(refused);
   });
 
   test('a unit of work may hand a promise to its caller in an object', async () => {

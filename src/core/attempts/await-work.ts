@@ -1,4 +1,5 @@
 import { permanentRefusal } from '../basics/handler-errors.ts';
+import { isPlainObject } from '../job/dropped-fields.ts';
 import { isStandIn } from '../job/lost-values.ts';
 
 /** An attempt or a unit of work. Its signal is read only for an Observable, because an attempt creates it lazily. */
@@ -95,7 +96,7 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined,
           isRepeated = value === last;
           hasWork = !isRepeated && containsWork(value);
         } catch (error) {
-          // RxJS would rethrow it from a timer.
+          // RxJS rethrows an observer's error from a timer, which would end the process.
           reject(error);
         }
         last = value;
@@ -114,7 +115,7 @@ async function lastValueOf(observable: Observable, owner: Abortable | undefined,
 function refusalOf(value: object, entersObjects: boolean, depth = 3): string | undefined {
   let refusal = ownRefusalOf(value);
   for (const member of depth > 0 ? membersOf(value, entersObjects) : []) {
-    // It continues after a refusal, to handle the rejections of all promises.
+    // The walk continues after a refusal, so that every promise gets a rejection handler.
     const found = isObject(member) ? refusalOf(member, entersObjects, depth - 1) : undefined;
     if (found !== undefined) refusal ??= `${Array.isArray(value) ? 'an array' : 'an object'} with ${found}`;
   }
@@ -125,17 +126,15 @@ function refusalOf(value: object, entersObjects: boolean, depth = 3): string | u
 function membersOf(value: object, entersObjects: boolean): Iterable<unknown> {
   if (isStandIn(value)) return [];
   if (value instanceof Map || value instanceof Set) return value.values();
+  if (!Array.isArray(value) && !(entersObjects && isPlainObject(value))) return [];
 
-  const isPlain = () => Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
-  if (!Array.isArray(value) && !(entersObjects && isPlain())) return [];
-
-  // Descriptors run no getter.
+  // A getter may throw or run the application's code, so only data properties are read.
   return Object.keys(value).map(key => Object.getOwnPropertyDescriptor(value, key)?.value as unknown);
 }
 
 function ownRefusalOf(value: object): string | undefined {
   if (hasMethod(value, 'then')) {
-    // Its transaction is about to end, and its rejection would then end the process. A builder of knex would start.
+    // An unhandled rejection would end the process. Only a native promise gets a handler, because one would start a lazy builder.
     if (value instanceof Promise) value.catch(() => {});
     return 'a promise, which nothing awaits. Await it, as with `Promise.all(promises)`, and return only its result.';
   }

@@ -84,8 +84,8 @@ function collectMissing(input: unknown, output: unknown, path: Array<string | nu
   }
 }
 
-/** Any other output is the result of a transform. */
-function isPlainObject(value: unknown): value is Json {
+/** A schema's output of any other kind is the result of a transform. */
+export function isPlainObject(value: unknown): value is Json {
   if (typeof value !== 'object' || value === null) return false;
 
   const prototype: unknown = Object.getPrototypeOf(value);

@@ -97,4 +97,4 @@ export class Admission {
 const foreignConsumer =
   "another program, or an older version, consumes the queue, and this consumer waits until it has gone, to keep the keys' order";
 const crashLoop =
-  'several consumers in a row have ended right after their start, so a process must run for up to 30 s before it receives, to spare the delivery limit';
+  'several consumers in a row have ended right after their start, so a process must run for 20 s before it receives, to spare the delivery limit';

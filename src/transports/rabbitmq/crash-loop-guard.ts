@@ -7,6 +7,8 @@ type Counter = Intake<never>['subscriptions'];
 const loopLength = 5;
 /** Enough to store a whole prefetch of messages that are near their delivery limit. */
 const provenAfterMs = 10_000;
+/** Longer than `provenAfterMs`, so that the processes of the loop end before they subscribe. */
+const trustedAfterMs = 20_000;
 const resetMs = 1000;
 
 /**
@@ -15,8 +17,7 @@ const resetMs = 1000;
  * Only an admitted consumer resets the count, because only it can see that no message is at risk.
  */
 export class CrashLoopGuard {
-  /** Differs at each start, so that no process with a fixed lifetime always ends just after its subscription. */
-  readonly #trustedAt = performance.now() + 15_000 + ((performance.timeOrigin * 1000) % 15_000);
+  readonly #trustedAt = performance.now() + trustedAfterMs;
   #counter: Counter | undefined;
   #ready = 0;
   #received = 0;

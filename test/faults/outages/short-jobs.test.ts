@@ -30,7 +30,8 @@ async function open(driver: Driver) {
   const orm = await createOrm(driver, entities, { pool: { min: 0, max: 10 } });
   cleanups.push(() => dropOrm(orm));
   const [clock, log] = [new ManualClock(), new Log()];
-  const jobs = new Jobs({ orm, clock, logger: log, notifications: false });
+  // Messages wait for a connection while a whole backlog runs, which takes long on a busy machine.
+  const jobs = new Jobs({ orm, clock, logger: log, notifications: false, connectionTimeout: '2m' });
   const allHooks: Hooks[] = [];
   const seen = { handlers: 0, mostHandlers: 0, released: 0 };
   jobs.events.subscribe(({ event }) => void (seen.released += Number(event === 'attempt_released')));
@@ -125,13 +126,10 @@ forEachDriver(driver => {
       const burst = times(10, () => app.consume(callbacks.hold));
       await eventually(() => callbacks.waiting === 6);
 
-      const left = await app.count('queued');
-      expect(left).toBeGreaterThan(0);
-      // On a busy machine, the whole backlog could outlast the `connectionTimeout` of the waiting messages.
-      await eventually(async () => (await app.count('queued')) <= Math.max(left - 50, 0));
+      expect(await app.count('queued')).toBeGreaterThan(0);
+      await app.drained();
       callbacks.open();
       await Promise.all(burst);
-      await app.drained();
       await app.expectOneAttemptEach();
     });
 

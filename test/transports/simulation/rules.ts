@@ -269,10 +269,21 @@ export class Rules {
   #mayOverlap(pair: readonly Sent[], a: Callback, b: Callback): boolean {
     if (pair[0]!.partition !== pair[1]!.partition) return true;
 
-    // The key has moved on from such a message, so one of the two may still run in the last receiver.
-    const hasLeft = (sent: Sent) =>
-      this.fateOf(sent).isDropped || this.fateOf(sent).hasGivenUp || this.#isUnstoredAtLimit(sent);
-    return a.process !== b.process && pair.some(hasLeft);
+    // The key has moved on from a dropped or unstored message, which its last holder may still run.
+    const hasLeft = (sent: Sent) => this.fateOf(sent).isDropped || this.#isUnstoredAtLimit(sent);
+    // A receiver that has lost its connection can't know of an out-of-order replay by its successor.
+    const isCutOff = (sent: Sent, { process }: Callback) =>
+      this.fateOf(sent)
+        .holders.get(process)
+        ?.handles.every(({ isOpen }) => !isOpen) === true;
+    const isReplayBeside = (replayed: Sent, live: Sent, callback: Callback) =>
+      this.fateOf(replayed).hasGivenUp && isCutOff(live, callback);
+    const [first, second] = pair as [Sent, Sent];
+
+    return (
+      a.process !== b.process &&
+      (pair.some(hasLeft) || isReplayBeside(first, second, b) || isReplayBeside(second, first, a))
+    );
   }
 
   /** A callback can crash its process, after which the queue may drop the message. Other messages must not be listed. */
