@@ -5,24 +5,69 @@ import { containing, filesAt, testFiles, without } from './support/test-files.mj
 /** These repeat all conformance tests in another configuration, for which the check has smaller tests. */
 const repeats = filesAt('conformance/(comments|sqlite-file)');
 
-const ofQuickOrRest = without(testFiles, repeats, filesAt('(kafka|large|mysql|servers)/'));
+/** The check leaves these out to stay within its time limit. Each comment says what it runs instead, or why they rarely fail. */
+const extended = filesAt(
+  // Fixed cells of the fault matrix, and the other files of these folders.
+  'faults/matrix/sample',
+  'faults/processes/(idle|many-recurring|once|poison|queues|recurring|relays|traces|wrong-clocks)',
+  'faults/outages/(connection-budget|executor|server-sessions|short-jobs)',
+  'faults/hostile/(texts|thrown)',
+  // Each broker's publisher and consumer, with dead letters, held keys and replicas.
+  'brokers/(batches|chain|rabbitmq-publishing|three-services|write)',
+  // The store's other races, and the executor's other stops. These wait for locks and deadlines in real time.
+  'adapter/(staging/submit-waits|store/waiting)',
+  'executor/stop-budgets',
+  // The same features on small tables. These check what they cost on large ones.
+  'project/plans/(batches|dependencies|generic-plans|held-snapshot|limit-admin|limit-keys|state-counts|steps)',
+  'adapter/continuations/(large-graphs|plans)',
+  'admin/paging',
+  'cli/doctor-(index-bloat|vacuum)',
+  'dashboard/large-messages',
+  // The same rules with fixed inputs, and the random sequences of the store, limits, steps and their combinations.
+  'core/schedule-clock-changes',
+  'features/dedupe/random-races',
+  'features/steps/random-workflows-cancelled',
+  'unit-of-work/random-batches',
+  // The `examples` step, the compilation of every sample, and the last release's application and data.
+  'project/examples/(bulk-calls|cancelled-booking|documentation|lost-updates|outbox-handler|polling|ported-application|task-outbox)',
+  'released/(cancel-jobs|samples|shared-steps)',
+  'migrations/live-upgrade',
+  // These start a process for each test, and their subject rarely changes.
+  'cli/processes/commands',
+  'minified',
+  'nestjs/startup',
+  'project/architecture/(downloads|jest-command)',
+);
+
+const ofQuickOrRest = without(testFiles, repeats, extended, filesAt('(kafka|large|mysql|servers)/'));
 
 /** What waits more than it computes, or proves what rarely breaks. `npm test` has to end within minutes, so `rest` runs these. */
-const slow = [
-  ...ofQuickOrRest.filter(file => file.endsWith('.slow.test.ts')),
-  ...filesAt(
-    '(brokers|cli|dashboard|poolers)/',
-    'faults/(hostile|outages|processes)/',
-    'features/(combinations|job-batches)/',
-    'project/(bench|examples|plans)/',
-    'adapter/store/', // the conformance tests cover the stores in `npm test`
-    // These have tests on PostgreSQL only.
-    'adapter/(lost-connections|staging/notify-with-commit|tables/tenants|time-limited)',
-    'entities/tenants',
-    'features/steps/cancel-privileges',
-    'unit-of-work/lost-connection',
-  ),
-];
+const slow = without(
+  [
+    ...ofQuickOrRest.filter(file => file.endsWith('.slow.test.ts')),
+    ...filesAt(
+      '(brokers|cli|dashboard|poolers)/',
+      'faults/(hostile|outages|processes)/',
+      'features/(combinations|job-batches)/',
+      'project/(bench|examples|plans)/',
+      'adapter/store/', // the conformance tests cover the stores in `npm test`
+      '(nestjs|opentelemetry)/', // they are isolated, so each file loads every module again
+      // These take the most CPU time.
+      'adapter/joined-contexts',
+      'admin/subjects',
+      'features/steps/(cancelled-members|on-cancel|repeated-signals)',
+      'relay/(due-floor|outbox-store-busy-keys)',
+      'transports/(kafka-buffers|simulation)',
+      'unit-of-work/dead-letter-order',
+      // These have tests on PostgreSQL only.
+      'adapter/(lost-connections|staging/notify-with-commit|tables/tenants|time-limited)',
+      'entities/tenants',
+      'features/steps/cancel-privileges',
+      'unit-of-work/lost-connection',
+    ),
+  ],
+  extended,
+);
 const quick = without(ofQuickOrRest, slow);
 
 /** Unless they are slow, `quick` runs these on SQLite, and `rest` on PostgreSQL. */
@@ -43,25 +88,39 @@ const withoutDatabase = filesAt(
 /** The check runs these on one database: they prove the same rules on the other, and other files cover their SQL there. */
 const onlyOn = {
   sqlite: filesAt(
-    'cli/dead-letters',
-    'dashboard/(cut-secrets|payloads)',
+    'cli/(dead-letters|inbox-report)',
+    'dashboard/(cut-secrets|incident|job|job-outcomes|limits|payloads|queues|signals|steps|tabs|typed-times)',
     'project/examples/(encryption|worker-threads)',
+    'project/plans/(dead-letters|plans)',
+    'admin/(health|overview|search|wait|watch)',
     'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running|signals)',
-    'opentelemetry/(messages|prometheus|spans)',
+    'executor/(custom-stores|events|expiry|failure-jobs|failures|limit-keys|logs|progress|results|retention-warning|returned-work)',
+    'executor/(shutdown-outcomes|starting|statistics|stopping|tracing|unfinished-work|unserved)',
+    'opentelemetry/',
+    'features/limits/(bulk-retry|hidden-jobs|monitoring|warnings)',
+    'features/recurring/(ambiguous-input|declared|intervals|warnings)',
     'features/steps/(attempts|final-failures|once-changes|once-cut-short|refusals|replay|soft-deletes)',
     'features/steps/(entity-changes|entity-refusals|random-entities|random-workflows)',
-    'testing/replay',
+    'features/steps/(control|deployments|failures|once-relations|once-unfinished|with-other-features|workflow-features)',
+    'testing/(replay|rolled-back)',
+    'unit-of-work/bursts',
   ),
   postgresql: filesAt(
-    'brokers/(dead-letters|replays|three-services)',
+    'adapter/(continuations/continuations|joined-contexts|store/races|transaction-boundary)',
+    'admin/subjects',
+    'brokers/(dead-letters|held-keys|replays)',
     'features/combinations/',
-    'conformance/comments',
-    'project/examples/(domain-events|outbox-handler|task-outbox)',
-    'executor/(crash-isolation|problems)',
-    'faults/hostile/thrown',
-    'features/job-batches/kills',
-    'faults/processes/(once|poison|recurring|relays|steps|traces|workflows|wrong-clocks)',
-    'released/consumers',
+    'conformance/(comments|random-sequences)',
+    'dashboard/(message-search|search)',
+    'project/examples/domain-events',
+    'project/plans/(key-order|lanes)',
+    'executor/(crash-isolation|hung-handlers|problems)',
+    'features/job-batches/(failures|kills|member-conflicts)',
+    'features/limits/random-sequences',
+    'features/steps/(cancelled-members|on-cancel|repeated-signals)',
+    'faults/processes/(leases|limits|steps|steps-races|workflows)',
+    'relay/faults',
+    'released/(consumers|replay-sources)',
     'unit-of-work/crash',
   ),
 };
@@ -79,13 +138,26 @@ const ofMikroOrm = filesAt(
 
 /** Where the majors differ: connections, transactions, the binding of values, entities and migrations. */
 const ofMajor = [
-  ...containing(ofMikroOrm, /\bmikroOrmMajor\b/),
+  ...without(
+    containing(ofMikroOrm, /\bmikroOrmMajor\b/),
+    // These are slow, and few of their tests depend on the major.
+    filesAt(
+      'adapter/staging/(concurrent-rollbacks|submit-waits)',
+      'brokers/replays',
+      'executor/(hung-handlers|returned-work)',
+      'faults/outages/(rotated-password|tcp-keepalive)',
+      'faults/processes/(closing|listener)',
+      'features/job-batches/(member-conflicts|tenants)',
+      'features/steps/once-changes',
+      'migrations/shipped',
+      'testing/rolled-back',
+    ),
+  ),
   ...without(filesAt('adapter/[^/]+'), withoutDatabase),
   ...filesAt(
     'adapter/staging/(accepted-transactions|payload-text|refused-transactions|time-zones|with-the-transaction)',
     'adapter/store/(sqlite-file|statements|stored-rows|texts)',
     'adapter/tables/',
-    'brokers/replays',
     'conformance/mikro-orm',
     'features/dedupe/rules',
     'entities/',
@@ -101,86 +173,93 @@ const ofMajor = [
 /** Their subject lies above the driver, and the conformance tests cover their SQL, so `v6` runs them on SQLite only. */
 const aboveTheDriver = filesAt(
   'adapter/(rolled-back-changes|transaction-boundary)',
-  'brokers/replays',
   'features/dedupe/rules',
   'features/steps/(branch-tenants|deployments|entity-changes)',
 );
 
-/** By MikroORM's major. The two servers share a dialect, so most files run on one of them. */
+/** `v6` also runs these on SQLite, whose driver, values and schema differ by major. It runs the others on PostgreSQL only. */
+const ofSqliteDriver = filesAt(
+  'adapter/(driver-scenario|drivers|nested-rollback|patches|sqlite-write-lock|transaction-patterns)',
+  'adapter/staging/(accepted-transactions|payload-text|refused-transactions|time-zones|with-the-transaction)',
+  'adapter/store/(sqlite-file|stored-rows|texts)',
+  'entities/',
+  'executor/transactional',
+  'faults/outages/full-disk',
+  'migrations/host-created',
+  'relay/outbox-store',
+);
+
+/** By MikroORM's major. The two servers share a dialect, so most files run on one of them, and `mysql-all` runs the rest. */
 const onMysql = {
   7: {
     mysql: filesAt(
-      'mysql/',
+      'mysql/(?!bullmq-port|server-options|statement-sizes).+',
       'brokers/held-keys',
       'adapter/(driver-scenario|nested-rollback|tenant-hooks|transaction-patterns)',
       'adapter/staging/(parallel-savepoints|stage-and-flush)',
       'conformance/mikro-orm',
-      'admin/(inbox-privileges|paging|run-again|subjects|watch)',
-      'dashboard/search',
+      'admin/(inbox-privileges|run-again)',
       'features/dedupe/races',
-      'executor/(expiry|logs)',
+      'executor/logs',
       'features/job-batches/failures',
       'features/limits/(concurrency|rate)',
       'migrations/(other-tools|upgrade)',
-      'faults/outages/(given-up-handlers|server-sessions|short-jobs|silent-connections|tcp-keepalive)',
-      'relay/faults',
+      'faults/outages/(given-up-handlers|server-sessions|silent-connections)',
       'released/data',
-      'features/steps/(interrupted-steps|lost-checkpoints|on-cancel)',
-      'unit-of-work/(batches|dead-letter-order|outbox|savepoints|subscribers)',
+      'features/steps/(interrupted-steps|lost-checkpoints)',
+      'unit-of-work/(batches|dead-letter-order|outbox|savepoints)',
     ),
     mariadb: [
-      ...containing(filesAt('mysql/'), /mariadb|'mysql'/i),
+      ...without(
+        containing(filesAt('mysql/'), /mariadb|'mysql'/i),
+        filesAt('mysql/(bullmq-port|matrix|server-options|statement-sizes)'),
+      ),
       ...filesAt(
         // Its session setup, snapshots, error codes, size limit and planner differ.
         'mysql/(aborted-transactions|admin-timeout|claims|concurrent-staging|connections|old-snapshots|session-settings)',
         'mysql/(messages|skip-scans)',
-        'adapter/(comments|driver-scenario|joined-contexts|nested-transactions|query-log|store/queue-claims|tables/searched-schema)',
-        'brokers/(held-keys|replays)',
+        'adapter/(comments|driver-scenario|nested-transactions|query-log|store/queue-claims|tables/searched-schema)',
         'cli/(dead-letters|doctor|read-commands)',
         'admin/(failure-causes|inbox|text-search)',
-        'project/examples/lost-updates',
         'dashboard/message-search',
-        'project/examples/domain-events',
         'features/limits/(ordered|turns)',
-        'faults/outages/cancelled-statements',
-        'faults/outages/(given-up-handlers|pool-backlog|rotated-password|server-sessions|silent-connections|tcp-keepalive)',
-        'faults/processes/closing',
+        'faults/outages/(cancelled-statements|pool-backlog|server-sessions)',
         'features/recurring/edits',
         'relay/(outbox-store(-busy-keys)?|resend-sent)',
         'released/data',
-        'features/steps/(blocked-members|cancel-privileges|cancelled-members|commits|repeated-signals|store-contract)',
+        'features/steps/(blocked-members|cancel-privileges|commits|store-contract)',
         'unit-of-work/(consume|prune|request-context)',
       ),
     ],
   },
   6: {
-    mysql: filesAt(
-      'mysql/aborted-transactions',
-      'adapter/(driver-scenario|optimistic-locks)',
-      'entities/values',
-      'faults/outages/(given-up-handlers|silent-connections|tcp-keepalive)',
-    ),
+    mysql: filesAt('mysql/aborted-transactions', 'adapter/driver-scenario', 'entities/values'),
     // With MikroORM 6, MariaDB has a client package of its own.
     mariadb: filesAt(
       'mysql/(aborted-transactions|cli|connections)',
-      'adapter/(comments|driver-scenario|optimistic-locks|transaction-patterns)',
+      'adapter/(comments|driver-scenario|transaction-patterns)',
       'conformance/mikro-orm',
       'entities/values',
-      'faults/outages/(cancelled-statements|given-up-handlers|rotated-password|silent-connections|tcp-keepalive)',
+      'faults/outages/given-up-handlers',
       'brokers/held-keys',
       'unit-of-work/services',
     ),
   },
 };
 
-/** The check runs these on MySQL, and `mysql-v6` repeats them. */
+/** What `mysql-v6` adds to the check's runs with MikroORM 6. */
 const repeatedOnMysql = {
-  mysql: filesAt('mysql/migration'),
+  mysql: filesAt(
+    'mysql/migration',
+    'adapter/optimistic-locks',
+    'faults/outages/(given-up-handlers|silent-connections|tcp-keepalive)',
+  ),
   mariadb: filesAt(
-    'adapter/(nested-rollback|staging/stage-and-flush|tenant-hooks)',
+    'adapter/(nested-rollback|optimistic-locks|staging/stage-and-flush|tenant-hooks)',
     'admin/(run-again|subjects|watch)',
     'dashboard/search',
     'executor/(expiry|logs)',
+    'faults/outages/(cancelled-statements|rotated-password|silent-connections|tcp-keepalive)',
     'unit-of-work/(batches|subscribers)',
   ),
 };
@@ -232,16 +311,17 @@ export const suites = {
     maxWorkers,
     files: {
       sqlite: without(slow, onlyOn.postgresql),
-      postgresql: without([...slow, ...split], withoutDatabase, onlyOn.sqlite),
+      postgresql: without([...slow, ...split], extended, withoutDatabase, onlyOn.sqlite),
     },
     repeated: quick,
   },
   'both-databases': { maxWorkers, files: on('sqlite,postgresql', Object.values(onlyOn).flat()) },
+  extended: { maxWorkers, files: on('sqlite,postgresql', extended) },
   repeats: { files: on('sqlite,postgresql', repeats) },
   v6: {
     mikroOrm: '6',
     maxWorkers,
-    files: { sqlite: ofMajor, postgresql: without(ofMajor, aboveTheDriver) },
+    files: { sqlite: [...aboveTheDriver, ...ofSqliteDriver], postgresql: without(ofMajor, aboveTheDriver) },
     repeated: split,
   },
   'v6-all': { mikroOrm: '6', maxWorkers, files: on('sqlite,postgresql', ofMikroOrm) },

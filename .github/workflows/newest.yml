@@ -30,6 +30,8 @@ jobs:
       - run: node scripts/upgrade-mikro-orm.mjs
       - run: .ci/run
       # The check leaves these out to save time.
+      - run: npm test -- --suite extended
+      - run: npm test -- --suite both-databases
       - run: npm test -- --suite repeats
       - run: npm test -- --suite v6-all
       - run: npm test -- --suite mysql-v6

@@ -40,21 +40,6 @@ if (drivers.includes('postgresql')) {
     expect(await runMatrix(['executor with batches on postgresql: lost COMMIT'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);
 
-  test('a rolling restart of three replicas cuts off no handler, and blocks or reorders no key', async () => {
-    const cells = ['replicas of (NATS with ordered jobs|RabbitMQ quorum (in order|without keys)) on postgresql'];
-
-    expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);
-  }, 600_000);
-
-  test('a kill loses no dead letter while it is stored, repeats or reorders no replay, and frees no held key', async () => {
-    const cells = [
-      '(storing dead letters of RabbitMQ quorum|replaying dead letters of NATS) on postgresql: SIGKILL$',
-      'held keys of NATS on postgresql: while keys are held: SIGKILL',
-    ];
-
-    expect(await runMatrix(cells)).toMatch(/^3 passed, 0 failed/m);
-  }, 300_000);
-
   test('watchers see the end of each job after the database was silent', async () => {
     expect(await runMatrix(['watchers on postgresql: database silent for less'])).toMatch(/^1 passed, 0 failed/m);
   }, 300_000);
