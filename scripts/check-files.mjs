@@ -1,7 +1,9 @@
-// Fails if a tracked file contains a registry host or a local path, matches .gitignore, or is generated and stale.
+// Fails if a tracked file contains a registry host or a local path, matches .gitignore, or is generated and stale,
+// or if the manual's index omits a page.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { indexProblems } from '../site/manual.mjs';
 import { staleAssets } from './dashboard-assets.mjs';
 import { report, root, run } from './run.mjs';
 
@@ -24,6 +26,7 @@ const tracked = run('git', ['ls-files', '-z'])
 const leftBehind = run('git', ['ls-files', '--cached', '--ignored', '--exclude-standard']).split('\n').filter(Boolean);
 const problems = [
   ...staleAssets(),
+  ...indexProblems(),
   ...leftBehind.map(file => `${file}: is tracked, but matches .gitignore`),
   ...tracked.filter(file => fs.existsSync(path.join(root, file))).flatMap(problemsOf),
 ];

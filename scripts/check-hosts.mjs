@@ -1,6 +1,6 @@
 // Installs the package with each supported method into copies of the applications in test/hosts, and runs them.
 //   npm run check -- hosts [<part of a scenario's name>…]
-// The whole check leaves out the scenarios with `isVariant`, whose subject another one covers too.
+// The whole check leaves out the scenarios with `isVariant`, whose subject another scenario or a suite covers too.
 // A scenario with `isOnRequest` runs only if it is named.
 import { exec, execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -54,6 +54,7 @@ const scenarios = [
   {
     ...recipes,
     name: 'recipes for Nest microservices',
+    isVariant: true, // test/nestjs and test/brokers cover what the recipes combine
     servers: { AMQP_URL: startRabbitmq, NATS_URL: startNats },
     runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
     timeout: 1_200_000, // it handles 12,000 events, and waits a minute for the leases of a killed process
@@ -75,6 +76,7 @@ const scenarios = [
   },
   {
     name: 'git URL with npm',
+    isVariant: true, // it installs the development dependencies and builds the package again
     application: 'mikro7',
     install: 'npm install --omit=dev "$GIT_URL"',
     runs: ['npm start'],
@@ -118,9 +120,10 @@ const scenarios = [
       runs: ['npm start', 'npm test'],
       env: withOlderLibsql,
     },
-    { name: 'tarball with Nest 11 and MikroORM 7', folder: '11-mikro7', isVariant: true },
-    { name: 'tarball with Nest 12', folder: '12', isVariant: true }, // the examples use the newest
+    { name: 'tarball with Nest 11 and MikroORM 7', folder: '11-mikro7' },
+    { name: 'tarball with Nest 12', folder: '12' },
   ].map(({ folder, ...scenario }) => ({
+    isVariant: true, // the check runs the example with Nest
     application: 'nest',
     servers: { AMQP_URL: startRabbitmq },
     install: `cp ${folder}/* . && ${addTarballStrictly}`,
@@ -148,8 +151,8 @@ const scenarios = [
   ...[
     { refused: 'MikroORM 6.6.0', core: '6.6.0', driver: '6.6.0', isVariant: true },
     { refused: 'MikroORM 6.6.16', core: '6.6.16', driver: '6.6.16' },
-    { refused: 'MikroORM 7.2.5', core: '7.2.5', driver: '7.2.5' },
-    { refused: 'Kysely', core: '7.2.16', driver: '7.2.5' },
+    { refused: 'MikroORM 7.2.5', core: '7.2.5', driver: '7.2.5', isVariant: true },
+    { refused: 'Kysely', core: '7.2.16', driver: '7.2.5', isVariant: true },
   ].map(({ refused, core, driver, isVariant }) => ({
     name: `tarball with an outdated ${refused}`,
     isVariant,
@@ -159,6 +162,7 @@ const scenarios = [
   })),
   {
     name: 'tarball with an outdated NestJS',
+    isVariant: true,
     application: 'outdated',
     install: `${addTarball} @mikro-orm/core@6.6.17 @mikro-orm/postgresql@6.6.17 @nestjs/common@10.4.9 @nestjs/core@10.4.9`,
     runs: ['node check.js NestJS'],
@@ -190,6 +194,7 @@ const scenarios = [
   },
   {
     name: 'monorepo with MikroORM 6 and 7',
+    isVariant: true,
     application: '.',
     install: 'npm install --omit=dev --workspaces ../mikro-orm-jobs.tgz',
     runs: ['npm start --workspaces'],
@@ -216,7 +221,8 @@ await inTemporaryFolder(async folder => {
   const { tarball } = pack(folder, { reusesBuild: isInWholeCheck });
   fs.renameSync(tarball, path.join(folder, 'mikro-orm-jobs.tgz'));
   fs.symlinkSync(root, path.join(folder, 'mikro-orm-jobs'));
-  const GIT_URL = createRepository(path.join(folder, 'repository'));
+  const needsRepository = chosen.some(({ install }) => install.includes('$GIT_URL'));
+  const GIT_URL = needsRepository ? createRepository(path.join(folder, 'repository')) : undefined;
   const prepared = new Set();
   const servers = new Map();
   const problems = [];

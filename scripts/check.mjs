@@ -1,5 +1,5 @@
 // Runs the checks that must pass before a merge. CI runs the same list, `npm test` first.
-//   npm run check [-- --except <step>]…    every step; ends with the failures and `N passed, M failed`, counting each test and each other step
+//   npm run check [-- --except <step>]…    every step but `site`; ends with the failures and `N passed, M failed`, counting each test and each other step
 //   npm run check -- <step> [<its arguments>…]
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -39,10 +39,13 @@ const steps = {
  * `hosts` uses the `dist` that `package` has built, so they share a lane.
  */
 const backgroundLanes = [
-  ['typecheck-v6', 'typecheck', 'files', 'lint', 'format', 'site'],
+  ['typecheck-v6', 'typecheck', 'files', 'lint', 'format'],
   ['package', 'hosts'],
   ['install-kafka'],
 ];
+
+/** The whole check leaves out the browser tests that repeat another at a second screen size. */
+const browserVariants = ': 1280 px$|, on a phone$';
 
 const args = process.argv.slice(2);
 const only = args[0]?.startsWith('-') ? undefined : args.shift();
@@ -86,10 +89,19 @@ async function runAll() {
   for (const step of ['v6', 'mysql']) await runStep(step);
   await background.get('install-kafka');
 
-  // Kafka's tests mostly wait, which leaves the CPU to the sample applications.
+  // Kafka's tests mostly wait, which leaves the CPU to the sample applications, and then to the browser and the examples.
   suitesDone.resolve();
-  await runStep('kafka');
-  await Promise.all(['browser', 'examples'].map(step => runStep(step, { isBuffered: true })));
+  await Promise.all([
+    runStep('kafka'),
+    background
+      .get('hosts')
+      .then(() =>
+        Promise.all([
+          runStep('browser', { stepArgs: [`--test-skip-pattern=${browserVariants}`], isBuffered: true }),
+          runStep('examples', { isBuffered: true }),
+        ]),
+      ),
+  ]);
   await Promise.all(background.values());
 }
 
