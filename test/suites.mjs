@@ -9,14 +9,14 @@ const repeats = filesAt('conformance/(comments|sqlite-file)');
 const extended = filesAt(
   // Fixed cells of the fault matrix, and the other files of these folders.
   'faults/matrix/sample',
-  'faults/processes/(idle|many-recurring|once|poison|queues|recurring|relays|traces|wrong-clocks)',
+  'faults/processes/(idle|many-recurring|notifications|once|poison|queues|recurring|relays|traces|wrong-clocks)',
   'faults/outages/(connection-budget|executor|server-sessions|short-jobs)',
-  'faults/hostile/(texts|thrown)',
+  'faults/hostile/(steps|texts|thrown)',
   // Each broker's publisher and consumer, with dead letters, held keys and replicas.
-  'brokers/(batches|chain|rabbitmq-publishing|three-services|write)',
+  'brokers/(batches|chain|rabbitmq-publishing|routing|three-services|write)',
   // The store's other races, and the executor's other stops. These wait for locks and deadlines in real time.
   'adapter/(staging/submit-waits|store/waiting)',
-  'executor/stop-budgets',
+  'executor/(signals|stop-budgets)',
   // The same features on small tables. These check what they cost on large ones.
   'project/plans/(batches|dependencies|generic-plans|held-snapshot|limit-admin|limit-keys|state-counts|steps)',
   'adapter/continuations/(large-graphs|plans)',
@@ -93,7 +93,7 @@ const onlyOn = {
     'project/examples/(encryption|worker-threads)',
     'project/plans/(dead-letters|plans)',
     'admin/(health|overview|search|wait|watch)',
-    'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running|signals)',
+    'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running)',
     'executor/(custom-stores|events|expiry|failure-jobs|failures|limit-keys|logs|progress|results|retention-warning|returned-work)',
     'executor/(shutdown-outcomes|starting|statistics|stopping|tracing|unfinished-work|unserved)',
     'opentelemetry/',
@@ -119,6 +119,7 @@ const onlyOn = {
     'features/limits/random-sequences',
     'features/steps/(cancelled-members|on-cancel|repeated-signals)',
     'faults/processes/(leases|limits|steps|steps-races|workflows)',
+    'migrations/upgrade',
     'relay/faults',
     'released/(consumers|replay-sources)',
     'unit-of-work/crash',
@@ -145,7 +146,7 @@ const ofMajor = [
       'adapter/staging/(concurrent-rollbacks|submit-waits)',
       'brokers/replays',
       'executor/(hung-handlers|returned-work)',
-      'faults/outages/(rotated-password|tcp-keepalive)',
+      'faults/outages/(cancelled-statements|rotated-password|silent-connections|tcp-keepalive)',
       'faults/processes/(closing|listener)',
       'features/job-batches/(member-conflicts|tenants)',
       'features/steps/once-changes',
@@ -223,7 +224,7 @@ const onMysql = {
         'admin/(failure-causes|inbox|text-search)',
         'dashboard/message-search',
         'features/limits/(ordered|turns)',
-        'faults/outages/(cancelled-statements|pool-backlog|server-sessions)',
+        'faults/outages/(cancelled-statements|pool-backlog)',
         'features/recurring/edits',
         'relay/(outbox-store(-busy-keys)?|resend-sent)',
         'released/data',
