@@ -74,6 +74,28 @@ describe.each(['redelivering', 'delaying'] as const)('on a %s broker', broker =>
     }));
 });
 
+test('a NATS receiver that loses its database during a handover runs nothing out of order afterwards', () =>
+  new World({ broker: 'delaying', replicas: 2 }).run(async world => {
+    const all = [world.send({ key: 'a', defect: 'snoozing' })];
+    const first = await runnerOf(world, all[0]!);
+    const second = world.replicas.find(replica => replica !== first)!;
+    await world.time.sleep(1000);
+    world.breakConnection(first);
+    first.stop();
+    await world.time.sleep(200);
+    // The successor holds this one back, because the server redelivers the first only after `ack_wait`.
+    all.push(world.send({ key: 'a' }));
+    await world.time.sleep(4000);
+    world.setDatabase('silent', [second]);
+    await world.time.sleep(70_000);
+    world.setDatabase('up');
+    await world.time.sleep(10_000);
+    world.fix();
+    await world.until('all are processed', () => unprocessed(world, all), 300_000);
+
+    expect(world.rules.effects).toEqual(all);
+  }));
+
 async function runnerOf(world: World, sent: Sent): Promise<Replica> {
   const find = () => world.rules.running().find(({ members }) => members.includes(sent));
   while (find() === undefined) await world.time.sleep(100);

@@ -7,6 +7,7 @@ interface HandoverParts {
   readonly durable: Durable;
   /** The deliveries of this connection, including those that are held back. */
   readonly unanswered: ReadonlySet<JsMsg>;
+  readonly isStandby: () => boolean;
   readonly take: (message: JsMsg, handle: DeliveryHandle) => void;
   /** Called when `room` has grown. */
   readonly onRoom: () => void;
@@ -79,13 +80,15 @@ export class Handover {
   }
 
   async #waitForOthers(gap: Gap): Promise<void> {
-    const { durable, unanswered, closing, onRoom } = this.#parts;
+    const { durable, unanswered, closing, onRoom, isStandby } = this.#parts;
 
     for (const delays = new Backoff(20, 500); this.#gap === gap && !closing.aborted;) {
       const [since, before] = [gap.since, [...unanswered]];
       const pending = (await durable.refresh())?.num_ack_pending ?? Infinity;
       // Only a message that was unanswered both before and after the server has counted is surely in its count.
       const own = new Set(before.flatMap(message => (unanswered.has(message) ? message.seq : [])));
+      // Without the lease it can't pull the redeliveries, so that time proves nothing.
+      if (isStandby()) gap.since = performance.now();
       const isOverdue = performance.now() > since + durable.longestAckWaitMs + graceMs;
       if (closing.aborted) return;
       if (since === gap.since && (pending <= own.size || isOverdue)) return this.#passOn();
