@@ -42,7 +42,7 @@ export async function writeLetter(run: Run, tables: Tables, write: LetterWrite):
 
   if (known === undefined) {
     const isSorted = values.ordered && letter.ordinal === undefined;
-    const isLast = reason !== 'at_limit' && (reason !== 'found_dead' || mayBeInTurn(letter));
+    const isLast = reason !== 'found_dead' || mayBeInTurn(letter);
     const { ordinal, previousId } = isSorted ? await sortIn(isLast) : { ordinal: letter.ordinal ?? wanted.ordinal };
     await run(insertContent(tables, { message_id: message.id, consumer, ...values, ordinal, ...stateFor(write) }));
     if (reason === 'waiting' && previousId !== undefined) await run(parkWaiting(tables, consumer, previousId));

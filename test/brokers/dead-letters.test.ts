@@ -105,11 +105,11 @@ for (const broker of rawServers) {
         await eventually(() => sizes.some(size => size > 1));
       });
 
-      test('a message that the broker drops at its delivery limit is stored, and can be replayed', async () => {
-        await service({ unitOfWork: { maxFailures: 100 } }, isNats ? 1 : 17);
+      test('a message that keeps failing at its delivery limit is stored, and can be replayed', async () => {
+        await service({ unitOfWork: { maxFailures: 20 } }, isNats ? 1 : 17);
         await billing.send(['paid'], null);
         const consumer = await billing.start(() => Promise.reject(new RetryAfterError('1ms')));
-        await billing.untilRejected(1);
+        await eventually(async () => (await billing.states()).paid === 'stored');
         await consumer.stop();
 
         expect(await billing.replay('paid')).toBe('resent');

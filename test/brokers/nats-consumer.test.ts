@@ -271,7 +271,7 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await eventually(async () => (await jobs.inbox.list()).messages.length === 1);
   });
 
-  test('lists a message whose last delivery it requeues during a stop, and stores the next one behind it', async () => {
+  test('moves the last deliveries of a key to the database at a stop, and the next consumer runs them', async () => {
     await addDurable({ max_deliver: 1 });
     failing.add('a-1');
     await publish(['a-1', 'a-2'], 'a');
@@ -280,7 +280,12 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await consumer.stop();
 
     expect(log.of('message_near_delivery_limit')).toMatchObject([{ messageId: 'a-1' }, { messageId: 'a-2' }]);
-    expect((await jobs.inbox.heldKeys()).keys).toMatchObject([{ holderId: 'a-1', nextId: 'a-2' }]);
+    expect((await jobs.inbox.list()).messages).toEqual([]);
+
+    failing.clear();
+    await consume();
+    await handledCount(2);
+    expect(handled).toEqual(['a-1', 'a-2']);
   });
 
   test('lists a message before its last delivery can crash the process', async () => {

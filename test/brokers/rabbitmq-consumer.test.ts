@@ -399,15 +399,19 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     );
   });
 
-  test('lists a message that a quorum queue is about to discard, which then holds its key', async () => {
+  test('moves the messages that a quorum queue is about to discard to the database, and runs them in order', async () => {
     await declare('quorum');
-    await publish(['a:0', 'a:1']);
-    if (!countsRequeues()) await redeliver(2, 15);
-    await consume(id => id === 'a:1' || snooze(), { holdLimitMs: 30 });
-    await until(async () => (await jobs.inbox.heldKeys()).keys.some(({ holderId }) => holderId === 'a:0'));
+    await publish(['a:0', 'a:1', 'plain']);
+    await redeliver(3, 20);
+    const first = await consume(() => Promise.reject(new SnoozeError('1s')));
+    await until(() => log.of('message_near_delivery_limit').length === 3);
+    await until(async () => (await sql(`select 1 from durable_inbox_content where consumer <> ''`)).length === 3);
+    await first.stop();
+    expect((await jobs.inbox.list()).messages).toEqual([]);
 
-    expect(handled).toEqual([]);
-    expect(log.of('message_near_delivery_limit')).toContainEqual(expect.objectContaining({ messageId: 'a:0' }));
+    await consume();
+    await until(() => handled.length === 3);
+    expect(handled.filter(id => id !== 'plain')).toEqual(['a:0', 'a:1']);
   });
 
   test('starts no handler before it has stored all messages near their limit, which a crash would lose', async () => {

@@ -3,7 +3,7 @@ import type { Sent } from './simulation/setup.ts';
 import { World } from './simulation/world.ts';
 
 const expected = { isListed: 1, letters: 1 };
-/** Behind an earlier message of its key. No discard may erase it, so it isn't listed. */
+/** It runs from the database. No discard may erase it, so it isn't listed. */
 const storedAsWaiting = { isListed: 0, letters: 1 };
 
 test('a message that fails on its only delivery is listed and logged', () =>
@@ -131,16 +131,50 @@ test('a failed last delivery is not returned until it is stored', () =>
     expect(keptOf(world, sent)).toEqual({ isListed: 1, letters: 1 });
   }));
 
-test('a message that its queue drops behind a stuck one of its key is stored, and keeps its place', () =>
+test('a stuck key moves to the database before its queue drops it, and keeps its order', () =>
   new World({ deliveryLimit: 7, holdLimitMs: 20_000 }).run(async world => {
     const all = [world.send({ key: 'a', defect: 'snoozing' }), world.send({ key: 'a' })];
-    await world.until('the queue drops them', () => world.broker.unfinished());
-    expect(all.map(sent => keptOf(world, sent))).toEqual([expected, storedAsWaiting]);
+    await world.until('the queue is empty', () => world.broker.unfinished());
+    expect(all.map(sent => keptOf(world, sent))).toEqual([storedAsWaiting, storedAsWaiting]);
 
     all.push(world.send({ key: 'a' }));
     world.fix();
     await world.time.sleep(40_000);
     expect(world.rules.effects).toEqual(all);
+  }));
+
+test.each([
+  ['redelivering', 'a'],
+  ['redelivering', null],
+  ['delaying', 'a'],
+] as const)('restarts that never reach a message of a %s queue with the key %s make no dead letter', (broker, key) =>
+  new World({ broker, deliveryLimit: 8, concurrency: 1 }).run(async world => {
+    const before = Array.from({ length: 12 }, () => world.send({ key: 'a', setbacks: ['slow'] }));
+    const last = world.send({ key });
+    for (let restarts = 0; restarts < 10; restarts++) {
+      await world.time.sleep(5000);
+      await world.deploy();
+      expect(keptOf(world, last).isListed ?? 0).toBe(0);
+    }
+    await world.time.sleep(600_000);
+
+    expect(world.logged('message_near_delivery_limit')).not.toEqual([]);
+    expect(world.rules.effects.filter(sent => sent.key !== null)).toEqual(key ? [...before, last] : before);
+    expect(world.rules.fateOf(last).hasEffect).toBe(true);
+  }),
+);
+
+test('a snooze keeps its length when its message moves to the database', () =>
+  new World({ deliveryLimit: 7 }).run(async world => {
+    const sent = world.send({ key: 'a', defect: 'snoozing' });
+    await world.time.sleep(1000);
+    world.fix();
+    await world.deploy();
+    await world.time.sleep(20_000);
+    expect([keptOf(world, sent), world.rules.effects]).toEqual([storedAsWaiting, []]);
+
+    await world.time.sleep(20_000);
+    expect(world.rules.effects).toEqual([sent]);
   }));
 
 /** Returns a message that waits for its key on its second delivery, while the database is down. */

@@ -196,8 +196,12 @@ async function orderOf(letters: readonly Letter[], { atOnce = false } = {}): Pro
     };
     const keyed = { message: messageOf(letter), key: 'a', isOrdered: letter.isOrdered ?? true };
     const delivery = { source, partition, position, isRedelivery, copy: { fields: {}, body: Buffer.alloc(0) } };
-    // A message near its delivery limit is stored before its turn, so only its position and times can order it.
-    return store.store({ ...keyed, ...delivery, ...times }, letter.isInTurn ? 'failed' : 'at_limit');
+    const stored = { ...keyed, ...delivery, ...times };
+    if (letter.isInTurn) return store.store(stored, 'failed');
+
+    // A letter that a corrected `key` moves here has had no turn, so only its position and times can order it.
+    await store.store({ ...stored, key: `old-${id}` }, 'failed');
+    return store.revise(stored);
   };
   if (atOnce) await Promise.all(letters.map(keep));
   else for (const letter of letters) await keep(letter);

@@ -124,8 +124,8 @@ async function consumerBeside(database: Database, backlog: Backlog, when: string
     return (await store.blockersOf([{ message: messageOf(id), key }])).get(id);
   };
   const deliver = async (id: string, key: string) => {
-    const isBlocked = async () => (await blockerOf(id, key)) !== undefined;
-    return (await inbox.attempt(messageOf(id), async () => {}, undefined, { key, isBlocked })).outcome;
+    const turn = { keyOf: () => key, blockers: () => store.blockersOf([{ message: messageOf(id), key }]) };
+    return (await inbox.attempt(messageOf(id), async () => {}, undefined, turn)).outcome;
   };
 
   await store.lease('earlier').take(1000);

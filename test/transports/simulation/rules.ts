@@ -169,7 +169,7 @@ export class Rules {
     // A crash can count as a failure before the callback starts.
     const hasFailed = fate.hasStarted || sent.defect !== null || this.#database.receiptOf(sent)!.failures > 0;
     this.note(null, `the operator discards ${sent.label}`);
-    this.check(hasFailed || this.#hasComeNearLimit(sent), 'a discard erases no waiting message', sent.label);
+    this.check(hasFailed || this.#mayBeListed(sent), 'a discard erases no waiting message', sent.label);
     fate.isDiscarded = true;
   }
 
@@ -271,8 +271,9 @@ export class Rules {
 
     // The key has moved on from a dropped or unstored message, which its last holder may still run.
     const hasLeft = (sent: Sent) => this.fateOf(sent).isDropped || this.#isUnstoredAtLimit(sent);
-    // A receiver that has lost its connection can't know of an out-of-order replay by its successor.
+    // A receiver that has lost its broker or its database can't know of an out-of-order replay by its successor.
     const isCutOff = (sent: Sent, { process }: Callback) =>
+      process.hasLostDatabase ||
       this.fateOf(sent)
         .holders.get(process)
         ?.handles.every(({ isOpen }) => !isOpen) === true;
@@ -290,11 +291,7 @@ export class Rules {
   #checkListing(sent: Sent, process: Process): void {
     const { holders, replayedWith } = this.fateOf(sent);
     const isListed = this.#database.receiptOf(sent)?.isListed === 1;
-    this.check(
-      this.#hasComeNearLimit(sent) || !isListed,
-      'a message is listed only near its delivery limit',
-      sent.label,
-    );
+    this.check(this.#mayBeListed(sent) || !isListed, 'a message is listed only at its last delivery', sent.label);
 
     const { isNearLimit, isLast, isRedelivery } = holders.get(process)!.handles[0]!;
     if (!(isNearLimit || (isLast && isRedelivery)) || replayedWith !== null || process.hasLostDatabase) return;
@@ -302,6 +299,12 @@ export class Rules {
     const isKept = this.#isFinished(sent) || (isListed && !this.#mustBeStored(sent));
     this.check(isKept || sent.defect === 'refused', 'a message near its limit is stored before its try', sent.label);
     this.#checkLogged(process, 'message_near_delivery_limit', sent);
+  }
+
+  /** Any other message near its limit moves to the database, and runs from there. */
+  #mayBeListed(sent: Sent): boolean {
+    const endsAtLimit = this.#setup.broker === 'delaying' && (sent.key === null || !this.#setup.hasKeys);
+    return this.#hasComeNearLimit(sent) && (endsAtLimit || !this.#mustBeStored(sent));
   }
 
   #hasComeNearLimit(sent: Sent): boolean {
