@@ -5,21 +5,12 @@ export class MissingPackageError extends JobsError {
   readonly code = 'MISSING_PACKAGE';
   readonly packageName: string;
 
-  constructor(packageName: string, options?: ErrorOptions) {
-    super(
-      `This transport requires the package ${packageName}, which isn't installed. Run: npm install ` + `${packageName}`,
-      options,
-    );
+  /** @param options `message` replaces the whole message */
+  constructor(packageName: string, options: ErrorOptions & { message?: string } = {}) {
+    const missing = `This transport requires the package ${packageName}, which isn't installed.`;
+    super(options.message ?? `${missing} Run: npm install ${packageName}`, options);
     this.packageName = packageName;
   }
-}
-
-/** For an installed package that lacks a feature. Some package managers only warn of a peer dependency's range. */
-export function outdatedPackageError(packageName: string, minVersion: string, feature: string): MissingPackageError {
-  const error = new MissingPackageError(packageName);
-  const message = `mikro-orm-jobs needs ${packageName} ${minVersion} or later for ${feature}. Upgrade that package.`;
-
-  return Object.assign(error, { stack: error.stack?.replace(error.message, message), message });
 }
 
 /** @throws MissingPackageError if the client isn't installed */

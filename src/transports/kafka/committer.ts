@@ -1,6 +1,7 @@
 import type { Assignments } from './assignments.ts';
 import {
   committed,
+  concurrencyLimit,
   inBackground,
   requestTimeoutMs,
   type ConsumerClient,
@@ -31,7 +32,7 @@ export class Committer {
   readonly #parts: CommitterParts;
   readonly #timer: NodeJS.Timeout;
   /** The requests run one at a time. Each occupies one of libuv's threads. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #oneAtATime = concurrencyLimit(1);
   #running = 0;
   #misses = 0;
   #restsUntil = 0;
@@ -67,9 +68,21 @@ export class Committer {
     this.#commitInBackground(true);
   }
 
-  /** Commits before the member gives up partitions. Resolves with whether the coordinator answers. */
-  commitAll(): Promise<boolean> {
-    return this.#commit(true);
+  /** Resolves with whether the coordinator answers. Call it before the member gives up partitions. */
+  commit(includesUnchanged = true): Promise<boolean> {
+    const { client, assignments } = this.#parts;
+
+    return this.#inTurn(async () => {
+      const beganAt = performance.now();
+      const isAnswered = await this.#ping();
+      if (!isAnswered || assignments.all.length === 0 || client.assignmentLost()) return isAnswered;
+
+      assignments.commit(includesUnchanged ? assignments.all : undefined);
+      this.#isUnanswered = true;
+      const isCommitted = await this.#ping();
+      this.#restsUntil = beganAt + (performance.now() - beganAt) / maxBusyShare;
+      return isCommitted;
+    });
   }
 
   /** Resolves with whether the coordinator answers. It does so in order, so it has then answered all earlier requests. */
@@ -90,23 +103,7 @@ export class Committer {
     this.#isQueued = true;
     void inBackground(async () => {
       this.#isQueued = false;
-      if (!this.#isStopped) await this.#commit(includesUnchanged);
-    });
-  }
-
-  #commit(includesUnchanged: boolean): Promise<boolean> {
-    const { client, assignments } = this.#parts;
-
-    return this.#inTurn(async () => {
-      const beganAt = performance.now();
-      const isAnswered = await this.#ping();
-      if (!isAnswered || assignments.all.length === 0 || client.assignmentLost()) return isAnswered;
-
-      assignments.commit(includesUnchanged ? assignments.all : undefined);
-      this.#isUnanswered = true;
-      const isCommitted = await this.#ping();
-      this.#restsUntil = beganAt + (performance.now() - beganAt) / maxBusyShare;
-      return isCommitted;
+      if (!this.#isStopped) await this.commit(includesUnchanged);
     });
   }
 
@@ -132,11 +129,11 @@ export class Committer {
     return true;
   }
 
-  #inTurn(request: () => Promise<boolean>): Promise<boolean> {
+  async #inTurn(request: () => Promise<boolean>): Promise<boolean> {
     this.#running++;
-    const result = this.#last.then(request).catch(() => false);
-    this.#last = result.then(() => this.#running--);
+    const isAnswered = await this.#oneAtATime(request).catch(() => false);
+    this.#running--;
 
-    return result;
+    return isAnswered;
   }
 }

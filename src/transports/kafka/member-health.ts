@@ -1,7 +1,7 @@
 import { promisify } from 'node:util';
 import type { Intake } from '../source.ts';
 import type { Assignments, TopicHistory } from './assignments.ts';
-import { inBackground, requestTimeoutMs, watchConnections, watchFatalError, watchLog } from './client.ts';
+import { inBackground, requestTimeoutMs, watchFacility, watchLog } from './client.ts';
 import type { AdminClient, ConsumerClient } from './client.ts';
 import type { Committer } from './committer.ts';
 import { isPattern, patternWarnings } from './patterns.ts';
@@ -67,8 +67,8 @@ export class MemberHealth {
     this.#parts = parts;
     const { client } = parts;
     watchLog(client, text => this.warn(text));
-    watchConnections(client, text => (this.#connectionFailure ??= text));
-    watchFatalError(client, parts.fail);
+    watchFacility(client, 'FAIL', text => (this.#connectionFailure ??= text));
+    watchFacility(client, 'FATAL', text => parts.fail(new Error(text)));
     client.on('event.stats', ({ message }: { message: string }) => this.#onStatistics(message));
   }
 

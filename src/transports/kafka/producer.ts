@@ -1,6 +1,8 @@
 import { sha256 } from '../../core/basics/text.ts';
+import { WakeUp } from '../../core/loops/waiting.ts';
 import type { Connection } from '../lazy-connection.ts';
 import {
+  concurrencyLimit,
   connect,
   createClient,
   disconnect,
@@ -52,15 +54,16 @@ const connectTimeoutMs = 5000;
  * few in-sync replicas or a frozen broker, and tells nothing meanwhile. `send()` doesn't wait for such a record.
  */
 export class Producer implements Connection {
+  readonly #failure = Promise.withResolvers<Error>();
   /** Resolves after a fatal error. From all others, the client recovers by itself. */
-  readonly closed: Promise<Error>;
-  #fail!: (error: Error) => void;
+  readonly closed = this.#failure.promise;
+  /** Runs one call at a time, so that a record that is sent alone shares its batch with none of another relay. */
+  readonly inTurn = concurrencyLimit(1);
   readonly #client: ProducerClient;
   /** By `opaque`, which is a number because the addon never frees that of a record that is unreported at the close. */
   readonly #unreported = new Map<number, Delivery>();
   /** By fingerprint, the records that `send()` has stopped waiting for. A retry joins them instead of adding a copy. */
   readonly #overdue = new Map<string, Delivery>();
-  #lastTurn: Promise<unknown> = Promise.resolve();
   #lastOpaque = 0;
   #latencyMs = 0;
   /** When a record was first and last found stalled, with no gap of `memoryMs` between. */
@@ -70,7 +73,6 @@ export class Producer implements Connection {
   #warning: string | null = null;
 
   private constructor(client: ProducerClient) {
-    this.closed = new Promise(resolve => (this.#fail = resolve));
     this.#client = client;
     // `disconnect()` calls `flush()`, which would wait 5 s for overdue records.
     client.flush = (_, done) => done(null);
@@ -94,17 +96,6 @@ export class Producer implements Connection {
    */
   get needsReplacing(): boolean {
     return this.#stall.to - this.#stall.from >= memoryMs;
-  }
-
-  /** Runs one call at a time, so that a record that is sent alone shares its batch with none of another relay. */
-  inTurn<T>(call: () => Promise<T>): Promise<T> {
-    const result = this.#lastTurn.then(call);
-    this.#lastTurn = result.then(
-      () => {},
-      () => {},
-    );
-
-    return result;
   }
 
   /** Returns a report for each record. Rejects only if the signal is aborted or the producer is closed. */
@@ -190,7 +181,7 @@ export class Producer implements Connection {
     } catch (error) {
       delivery.report = error as KafkaError;
       if (delivery.report.code === errorCodes.ERR__FATAL) {
-        this.#fail(new Error(this.explain('The Kafka producer has failed.')));
+        this.#failure.resolve(new Error(this.explain('The Kafka producer has failed.')));
       }
     }
 
@@ -214,27 +205,22 @@ export class Producer implements Connection {
 }
 
 /** Resolves when all deliveries have a report, when none has got one for `quietMs`, or on abort. */
-function reportsOf(deliveries: readonly Delivery[], quietMs: number, signal: AbortSignal): Promise<void> {
+async function reportsOf(deliveries: readonly Delivery[], quietMs: number, signal: AbortSignal): Promise<void> {
   const awaited = new Set(deliveries.filter(({ report }) => report === null));
-  if (awaited.size === 0) return Promise.resolve();
+  if (awaited.size === 0) return;
 
-  return new Promise(resolve => {
-    const end = () => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    // After a blocked event loop, timers run before the reports that have arrived meanwhile.
-    const timer = setTimeout(() => {
-      const { size } = awaited;
-      setImmediate(() => awaited.size === size && end());
-    }, quietMs);
+  const end = new WakeUp();
+  // After a blocked event loop, timers run before the reports that have arrived meanwhile.
+  const timer = setTimeout(() => {
+    const { size } = awaited;
+    setImmediate(() => awaited.size === size && end.notify());
+  }, quietMs);
+  for (const delivery of awaited) {
+    delivery.onReport = () => (awaited.delete(delivery) && awaited.size > 0 ? timer.refresh() : end.notify());
+  }
 
-    signal.addEventListener('abort', end);
-    for (const delivery of awaited) {
-      delivery.onReport = () => (awaited.delete(delivery) && awaited.size > 0 ? timer.refresh() : end());
-    }
-  });
+  await end.wait(null, signal);
+  clearTimeout(timer);
 }
 
 /** The id alone isn't enough: the outboxes of several databases may share a transport. */
