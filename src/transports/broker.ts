@@ -1,7 +1,21 @@
 import type { EntityManager } from '@mikro-orm/core';
-import { outageOnly, type Transport } from '../core/messages/transport.ts';
+import type { Logger } from '../core/basics/logger.ts';
+import { outageOnly, type OutgoingMessage, type Transport } from '../core/messages/transport.ts';
 import type { RunningConsumer } from './consumer.ts';
 import type { HandleMessage, HandlesMessages } from './message-handler.ts';
+import type { WriteResult } from './write-message.ts';
+
+/** The options that every broker takes. */
+export interface BrokerOptions<Result extends WriteResult = WriteResult> {
+  /**
+   * Returns the body and headers of an outgoing message, and for RabbitMQ its routing, for consumers that expect another
+   * format. It must be synchronous, and return the same result on every try. If it throws or its result is invalid, only
+   * that message fails, and is retried.
+   */
+  readonly write?: (message: OutgoingMessage) => Result;
+  /** Receives the consumers' log entries. @default the logger of `JobsModule`, or else the console */
+  readonly logger?: Logger;
+}
 
 /** A message broker: a transport for the outbox relay (`jobs.relay()`), and a source of incoming messages. */
 export interface Broker<ConsumerOptions> extends Required<Transport> {
@@ -23,10 +37,5 @@ export function brokerOf<ConsumerOptions>(
   publisher: Required<Transport>,
   consume: Broker<ConsumerOptions>['consume'],
 ): Broker<ConsumerOptions> {
-  return Object.freeze({
-    ...outageOnly,
-    publish: publisher.publish.bind(publisher),
-    close: publisher.close.bind(publisher),
-    consume,
-  });
+  return Object.freeze({ ...outageOnly, ...publisher, consume });
 }

@@ -31,22 +31,21 @@ export class LazyConnection<C extends Connection> {
     const session = (this.#session ??= this.#open());
     const { opening, connecting, calls } = session;
     const cut = () => void this.#end(session);
-    let fail!: (reason: unknown) => void;
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    calls.add(reject);
     signal.addEventListener('abort', cut, { once: true });
+    opening
+      .then(connection => {
+        // A call that was rejected during the connect must send nothing.
+        connecting.signal.throwIfAborted();
+        return work(connection);
+      })
+      .then(resolve, reject);
 
     try {
-      return await new Promise<T>((resolve, reject) => {
-        calls.add((fail = reject));
-        opening
-          .then(connection => {
-            // A call that was rejected during the connect must send nothing.
-            connecting.signal.throwIfAborted();
-            return work(connection);
-          })
-          .then(resolve, reject);
-      });
+      return await promise;
     } finally {
-      calls.delete(fail);
+      calls.delete(reject);
       signal.removeEventListener('abort', cut);
     }
   }

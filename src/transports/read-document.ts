@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { InvalidMessageError, type Message } from '../core/messages/message.ts';
 
 /** The header in which the outbox relay (`jobs.relay()`) sends a message's `key`. */
@@ -29,17 +30,11 @@ export function hasReplacement({ content, id, name, version }: Message): boolean
   return [content, id, name, version].some(field => typeof field === 'string' && field.includes('\ufffd'));
 }
 
-const strictDecoder = new TextDecoder('utf-8', { fatal: true });
-
 /** @throws InvalidMessageError if the body is text in another encoding than UTF-8 */
 export function checkEncoding(body: Uint8Array): void {
   // Control bytes mark a compressed or binary body, which `read` has decoded itself.
-  if (body.some(byte => byte < 9)) return;
+  if (body.some(byte => byte < 9) || isUtf8(body)) return;
 
-  try {
-    strictDecoder.decode(body);
-  } catch (cause) {
-    const rule = "be valid UTF-8. Decode another encoding in `read`, as with `new TextDecoder('windows-1252')`";
-    throw new InvalidMessageError('body', rule, { cause });
-  }
+  const rule = "be valid UTF-8. Decode another encoding in `read`, as with `new TextDecoder('windows-1252')`";
+  throw new InvalidMessageError('body', rule);
 }

@@ -5,7 +5,7 @@ import { PermanentError } from '../../src/core/basics/handler-errors.ts';
 import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import { isUnavailable, type PublishAnswer, type Transport } from '../../src/core/messages/transport.ts';
 import { kafka, type KafkaOptions } from '../../src/transports/kafka/index.ts';
-import { KafkaPublisher } from '../../src/transports/kafka/publisher.ts';
+import { kafkaPublisher } from '../../src/transports/kafka/publisher.ts';
 import { ids, World } from '../relay/world.ts';
 import { dropOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
@@ -199,7 +199,7 @@ describeWithKafka('publishing to Kafka', () => {
   test('a fatal error of the client is an outage, and the next call connects again', async () => {
     await peer.createTopic('fatal', 1, { 'cleanup.policy': 'compact' });
     // This property makes a refused record fatal, which is why `kafka()` doesn't accept it.
-    const broker = new KafkaPublisher({
+    const broker = kafkaPublisher({
       connection: cluster.connection,
       producer: { 'enable.gapless.guarantee': true },
     });

@@ -11,7 +11,7 @@ import {
   type KafkaConsumerOptions,
   type KafkaOptions,
 } from './options.ts';
-import { KafkaPublisher } from './publisher.ts';
+import { kafkaPublisher } from './publisher.ts';
 import type { KafkaRecord } from './record.ts';
 
 export { MissingPackageError } from '../missing-package-error.ts';
@@ -30,7 +30,7 @@ export type Kafka = Broker<KafkaConsumerOptions>;
 export function kafka(options: KafkaOptions): Kafka {
   const resolved = resolveKafkaOptions(options);
 
-  const broker = brokerOf<KafkaConsumerOptions>(new KafkaPublisher(resolved), async (jobs, ofConsumer, handle) => {
+  const broker = brokerOf<KafkaConsumerOptions>(kafkaPublisher(resolved), async (jobs, ofConsumer, handle) => {
     const consumer = kafkaConsumer(resolved, jobs, ofConsumer, handle);
     // Only librdkafka knows all its properties. A client that never connects holds no thread or socket.
     createClient((await loadClients()).KafkaConsumer, consumerConfigOf(resolved, ofConsumer));

@@ -3,7 +3,7 @@ import type { RunningConsumer } from '../consumer.ts';
 import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
 import { natsConsumer, type NatsConsumerOptions } from './consumer.ts';
 import { resolveNatsOptions, type NatsOptions } from './options.ts';
-import { NatsPublisher } from './publisher.ts';
+import { natsPublisher } from './publisher.ts';
 
 export { MissingPackageError } from '../missing-package-error.ts';
 export type { HandleMessage, HandlesMessages, NatsConsumerOptions, NatsOptions, RunningConsumer };
@@ -19,7 +19,7 @@ export type Nats = Broker<NatsConsumerOptions>;
 export function nats(options: NatsOptions): Nats {
   const resolved = resolveNatsOptions(options);
 
-  return brokerOf<NatsConsumerOptions>(new NatsPublisher(resolved), async (jobs, ofConsumer, handle) =>
+  return brokerOf<NatsConsumerOptions>(natsPublisher(resolved), async (jobs, ofConsumer, handle) =>
     natsConsumer(resolved, jobs, ofConsumer, handle).start(),
   );
 }

@@ -42,12 +42,12 @@ export function openConsuming<T>(
  */
 export async function openConnection<T>(
   { url, socket }: Connecting,
-  signal: AbortSignal | undefined,
+  signal: AbortSignal,
   prepare: (client: ChannelModel, connection: Connection) => Promise<T>,
 ): Promise<T> {
   // Imported lazily, so that a missing package gets an error that names it.
   const { connect } = await clientOf('amqplib', () => import('amqplib'));
-  signal?.throwIfAborted();
+  signal.throwIfAborted();
 
   // amqplib passes its options to the socket, which is destroyed when their signal is aborted.
   const destroy = new AbortController();
@@ -60,9 +60,9 @@ export async function openConnection<T>(
     timeout: undefined,
     signal: usersSignal ? AbortSignal.any([usersSignal, destroy.signal]) : destroy.signal,
   };
-  const onAbort = () => destroy.abort(signal!.reason);
+  const onAbort = () => destroy.abort(signal.reason);
   const timer = timeout > 0 ? setTimeout(() => destroy.abort(timeoutError(timeout)), timeout) : undefined;
-  signal?.addEventListener('abort', onAbort);
+  signal.addEventListener('abort', onAbort);
   let connection: Connection | undefined;
 
   try {
@@ -75,7 +75,7 @@ export async function openConnection<T>(
     throw connection === undefined && typeof url === 'string' && !URL.canParse(url) ? invalidUrlError() : reason;
   } finally {
     clearTimeout(timer);
-    signal?.removeEventListener('abort', onAbort);
+    signal.removeEventListener('abort', onAbort);
   }
 }
 

@@ -3,7 +3,7 @@ import type { RunningConsumer } from '../consumer.ts';
 import type { HandleMessage, HandlesMessages } from '../message-handler.ts';
 import { rabbitmqConsumer, type RabbitmqConsumerOptions } from './consumer.ts';
 import { resolveRabbitmqOptions, type RabbitmqOptions } from './options.ts';
-import { RabbitmqPublisher } from './publisher.ts';
+import { rabbitmqPublisher } from './publisher.ts';
 
 export { MissingPackageError } from '../missing-package-error.ts';
 export type { HandleMessage, HandlesMessages, RabbitmqConsumerOptions, RabbitmqOptions, RunningConsumer };
@@ -19,7 +19,7 @@ export type Rabbitmq = Broker<RabbitmqConsumerOptions>;
 export function rabbitmq(options: RabbitmqOptions): Rabbitmq {
   const resolved = resolveRabbitmqOptions(options);
 
-  return brokerOf<RabbitmqConsumerOptions>(new RabbitmqPublisher(resolved), async (jobs, ofConsumer, handle) =>
+  return brokerOf<RabbitmqConsumerOptions>(rabbitmqPublisher(resolved), async (jobs, ofConsumer, handle) =>
     rabbitmqConsumer(resolved, jobs, ofConsumer, handle).start(),
   );
 }

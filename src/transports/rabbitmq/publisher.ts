@@ -1,111 +1,93 @@
 import type { ChannelModel, ConfirmChannel, Message, Options } from 'amqplib';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
-import type { OutgoingMessage, PublishAnswer, Transport } from '../../core/messages/transport.ts';
+import type { OutgoingMessage, Transport } from '../../core/messages/transport.ts';
 import { LazyConnection, type Connection } from '../lazy-connection.ts';
-import { writerOf, type Writer } from '../write-message.ts';
+import { writerOf } from '../write-message.ts';
 import { openConnection } from './connection.ts';
 import type { ResolvedRabbitmqOptions } from './options.ts';
-import { isShort, maxShortBytes, propertiesOf, writeRules, type RabbitmqWriteResult } from './wire-format.ts';
+import { isShort, maxShortBytes, propertiesOf, writeRules } from './wire-format.ts';
 
-/** Publishes outbox messages to RabbitMQ, and waits for the server to confirm each (publisher confirms). */
-export class RabbitmqPublisher implements Transport {
-  readonly #exchange: string;
-  readonly #hasOneExchange: boolean;
-  readonly #write: Writer<RabbitmqWriteResult>;
-  readonly #connection: LazyConnection<ConfirmChannels>;
+/**
+ * Publishes outbox messages to RabbitMQ, and waits for the server to confirm each (publisher confirms).
+ *
+ * @throws InvalidOptionError
+ */
+export function rabbitmqPublisher(options: ResolvedRabbitmqOptions): Required<Transport> {
+  const write = writerOf(options.write, writeRules);
+  const hasOneExchange = options.write === undefined;
+  const connection = new LazyConnection(signal =>
+    openConnection(options, signal, async (client, open) => new ConfirmChannels(client, open)),
+  );
+  const publicationOf = (message: OutgoingMessage): Publication | Error => {
+    const routingKey = message.destination ?? message.name;
+    const written = isShort(routingKey)
+      ? write(message)
+      : new PermanentError(`The routing key exceeds ${maxShortBytes} bytes. Use a shorter \`destination\`.`);
+    if (written instanceof Error) return written;
 
-  /** @throws InvalidOptionError */
-  constructor(options: ResolvedRabbitmqOptions) {
-    this.#exchange = options.exchange;
-    this.#hasOneExchange = options.write === undefined;
-    this.#write = writerOf(options.write, writeRules);
-    this.#connection = new LazyConnection(signal =>
-      openConnection(options, signal, async (client, connection) => new ConfirmChannels(client, connection)),
-    );
-  }
+    const { exchange = options.exchange, body } = written;
+    return { exchange, routingKey, body, properties: propertiesOf(message, written) };
+  };
 
-  async publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<readonly PublishAnswer[]> {
-    const answers = messages.map((): PublishAnswer => undefined);
-    const unanswered = new Set<Publication>();
+  return {
+    async publish(messages, signal) {
+      const written = messages.map(publicationOf);
+      const publications = written.filter((each): each is Publication => !(each instanceof Error));
+      await connection.use(channels => sendByExchange(channels, publications, hasOneExchange), signal);
 
-    for (const [index, message] of messages.entries()) {
-      const routingKey = message.destination ?? message.name;
-      const written = isShort(routingKey)
-        ? this.#write(message)
-        : new PermanentError(`The routing key exceeds ${maxShortBytes} bytes. Use a shorter \`destination\`.`);
-      if (written instanceof Error) {
-        answers[index] = written;
-        continue;
-      }
+      return written.map(each => (each instanceof Error ? each : (each.answer ?? undefined)));
+    },
+    close: () => connection.close(),
+  };
+}
 
-      const publication: Publication = {
-        exchange: written.exchange ?? this.#exchange,
-        routingKey,
-        body: written.body,
-        properties: propertiesOf(message, written),
-        answer: error => {
-          answers[index] = error;
-          unanswered.delete(publication);
-        },
-      };
-      unanswered.add(publication);
-    }
-    await this.#connection.use(channels => this.#sendByExchange(channels, unanswered), signal);
-
-    return answers;
-  }
-
-  close(): Promise<void> {
-    return this.#connection.close();
-  }
-
-  /**
-   * Sends to one exchange at a time. A missing or denied exchange closes the channel, which would leave the messages to
-   * other exchanges unconfirmed, and so duplicate them with every retry.
-   */
-  async #sendByExchange(channels: ConfirmChannels, unanswered: ReadonlySet<Publication>): Promise<void> {
-    const exchanges = new Set([...unanswered].map(({ exchange }) => exchange));
-
-    for (const exchange of exchanges) {
-      const remaining = () => [...unanswered].filter(publication => publication.exchange === exchange);
-      try {
-        await this.#send(channels, remaining(), unanswered);
-      } catch (error) {
-        // Losing the only exchange is an outage. With `write`, that would delay later batches to other exchanges.
-        if (this.#hasOneExchange || !isMissingOrDenied(error)) {
-          throw error;
-        }
-        remaining().forEach(({ answer }) => answer(error));
-      }
-    }
-  }
-
-  /** Sends the unanswered publications of a group. If the server refuses some of them, resends the others. */
-  async #send(channels: ConfirmChannels, group: Publication[], unanswered: ReadonlySet<Publication>): Promise<void> {
-    const sent = group.filter(publication => unanswered.has(publication));
-    if (sent.length === 0) {
-      return;
-    }
-
+/**
+ * Sends to one exchange at a time. A missing or denied exchange closes the channel, which would leave the messages to
+ * other exchanges unconfirmed, and so duplicate them with every retry.
+ */
+async function sendByExchange(channels: ConfirmChannels, all: Publication[], hasOneExchange: boolean): Promise<void> {
+  for (const group of Map.groupBy(all, ({ exchange }) => exchange).values()) {
     try {
-      await channels.publish(sent);
+      await send(channels, group);
     } catch (error) {
-      const refusal = refusalOf(error);
-      if (refusal === null) {
+      // Losing the only exchange is an outage. With `write`, that would delay later batches to other exchanges.
+      if (hasOneExchange || !isMissingOrDenied(error)) {
         throw error;
       }
-
-      const refused = sent.length === 1 ? sent : sent.filter(refusal.appliesTo);
-      refused.forEach(({ answer }) => answer(refusal.error));
-      // The server may already have the messages before the first refused one. They are resent separately, so that the
-      // next refusal can't duplicate them again. Halving the others keeps many refusals from costing quadratic traffic.
-      const first = Math.max(0, sent.indexOf(refused[0]!));
-      const middle = Math.ceil((first + sent.length) / 2);
-      for (const part of [sent.slice(0, first), sent.slice(first, middle), sent.slice(middle)]) {
-        await this.#send(channels, part, unanswered);
-      }
+      for (const publication of unansweredIn(group)) publication.answer = error;
     }
   }
+}
+
+/** Sends the unanswered publications of a group. If the server refuses some of them, resends the others. */
+async function send(channels: ConfirmChannels, group: Publication[]): Promise<void> {
+  const sent = unansweredIn(group);
+  if (sent.length === 0) {
+    return;
+  }
+
+  try {
+    await channels.publish(sent);
+  } catch (error) {
+    const refusal = refusalOf(error);
+    if (refusal === null) {
+      throw error;
+    }
+
+    const refused = sent.length === 1 ? sent : sent.filter(refusal.appliesTo);
+    for (const publication of refused) publication.answer = refusal.error;
+    // The server may already have the messages before the first refused one. They are resent separately, so that the
+    // next refusal can't duplicate them again. Halving the others keeps many refusals from costing quadratic traffic.
+    const first = Math.max(0, sent.indexOf(refused[0]!));
+    const middle = Math.ceil((first + sent.length) / 2);
+    for (const part of [sent.slice(0, first), sent.slice(first, middle), sent.slice(middle)]) {
+      await send(channels, part);
+    }
+  }
+}
+
+function unansweredIn(group: Publication[]): Publication[] {
+  return group.filter(({ answer }) => answer === undefined);
 }
 
 /** Whether the server closed the channel with the AMQP reply code NOT_FOUND or ACCESS_REFUSED. */
@@ -119,8 +101,8 @@ interface Publication {
   readonly routingKey: string;
   readonly body: Buffer;
   readonly properties: Options.Publish;
-  /** Called when the server has confirmed the message, or with the error if it has returned or nacked it. */
-  readonly answer: (error?: Error) => void;
+  /** Null once the server has confirmed the message, or the error if it has returned, nacked or refused it. */
+  answer?: Error | null;
 }
 
 interface PooledChannel {
@@ -138,15 +120,15 @@ interface PooledChannel {
  */
 class ConfirmChannels implements Connection {
   readonly closed: Connection['closed'];
+  readonly close: Connection['close'];
   readonly #client: ChannelModel;
-  readonly #connection: Connection;
   readonly #idle = new Set<PooledChannel>();
   readonly #calls = new Set<(error: Error) => void>();
   #blocked: Error | null = null;
 
   constructor(client: ChannelModel, connection: Connection) {
     this.closed = connection.closed;
-    this.#connection = connection;
+    this.close = () => connection.close();
     this.#client = client;
     // In a memory or disk alarm the server stops reading, so it wouldn't see a close either. The connection stays open,
     // because each new one would leave another copy of the batch for the server to read afterwards.
@@ -167,19 +149,10 @@ class ConfirmChannels implements Connection {
       throw this.#blocked;
     }
 
-    let fail!: (error: Error) => void;
-    try {
-      await new Promise<void>((resolve, reject) => {
-        this.#calls.add((fail = reject));
-        this.#publish(publications, reject).then(resolve, reject);
-      });
-    } finally {
-      this.#calls.delete(fail);
-    }
-  }
-
-  close(): Promise<void> {
-    return this.#connection.close();
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.#calls.add(reject);
+    this.#publish(publications, reject).then(resolve, reject);
+    await promise.finally(() => this.#calls.delete(reject));
   }
 
   async #publish(publications: readonly Publication[], fail: (error: Error) => void): Promise<void> {
@@ -215,13 +188,13 @@ class ConfirmChannels implements Connection {
 }
 
 function confirmed(pooled: PooledChannel, publication: Publication): Promise<void> {
-  const { exchange, routingKey, body, properties, answer } = publication;
+  const { exchange, routingKey, body, properties } = publication;
 
   return new Promise(resolve => {
     pooled.channel.publish(exchange, routingKey, body, properties, (nack: Error | null) => {
       if (!pooled.isClosed) {
         // An unroutable message is returned before it is confirmed.
-        answer(nack ?? pooled.returned.get(properties.messageId));
+        publication.answer = nack ?? pooled.returned.get(properties.messageId) ?? null;
         resolve();
       }
     });

@@ -172,7 +172,7 @@ export const layers: readonly Layer[] = [
 
   // Transports: each is its own subpath, which nothing imports.
   file('transports/message-handler.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),
-  file('transports/read-document.ts', ['core'], []),
+  file('transports/read-document.ts', ['core'], ['node:buffer']),
   file('transports/write-message.ts', ['core', 'transports/read-document.ts'], ['node:util/types']),
   file('transports/missing-package-error.ts', ['core'], []),
   file('transports/lazy-connection.ts', [], []),
@@ -204,7 +204,7 @@ export const layers: readonly Layer[] = [
   ),
   file(
     'transports/broker.ts',
-    ['core', 'transports/message-handler.ts', 'transports/consumer.ts'],
+    ['core', 'transports/message-handler.ts', 'transports/write-message.ts', 'transports/consumer.ts'],
     ['type @mikro-orm/core'],
   ),
   folder(
