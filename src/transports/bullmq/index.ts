@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { PermanentError } from '../../core/basics/handler-errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { sha256 } from '../../core/basics/text.ts';
+import { Permits } from '../../core/loops/permits.ts';
 import type { Message } from '../../core/messages/message.ts';
 import { outageOnly, type OutgoingMessage, type PublishAnswer, type Transport } from '../../core/messages/transport.ts';
 
@@ -27,44 +28,24 @@ export function bullmq(options: BullmqOptions): Transport {
   if (typeof (queue as unknown) !== 'object' || typeof queue?.addBulk !== 'function') {
     throw new InvalidOptionError('queue', 'be a BullMQ `Queue`', queue);
   }
-  const waiting = new Set<() => void>();
-  let isAdding = false;
+  // While Redis is down, its client buffers commands. Add one batch at a time, so that retries don't pile up in that
+  // buffer. A call that times out stops waiting, so a long outage doesn't retain a batch for each call.
+  const turn = new Permits(() => 1);
 
   return Object.freeze({
     ...outageOnly,
     async publish(messages: readonly OutgoingMessage[], signal: AbortSignal): Promise<PublishAnswer[] | void> {
-      // While Redis is down, its client buffers commands. Add one batch at a time, so that retries don't pile up in
-      // that buffer.
-      while (isAdding && !signal.aborted) {
-        await woken(waiting, signal);
-      }
       signal.throwIfAborted();
+      if (!turn.tryTake()) await turn.wait(signal, () => undefined);
 
-      isAdding = true;
       try {
+        signal.throwIfAborted();
         const answers = await add(queue, messages);
         return answers.some(answer => answer !== undefined) ? answers : undefined;
       } finally {
-        isAdding = false;
-        waiting.forEach(wake => wake());
+        turn.release();
       }
     },
-  });
-}
-
-/**
- * Resolves when the running `addBulk()` ends or the signal is aborted. A `publish()` call that times out is removed
- * from `waiting`, so that a long outage doesn't retain a batch for each call.
- */
-function woken(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
-  return new Promise(resolve => {
-    const wake = () => {
-      waiting.delete(wake);
-      signal.removeEventListener('abort', wake);
-      resolve();
-    };
-    waiting.add(wake);
-    signal.addEventListener('abort', wake);
   });
 }
 

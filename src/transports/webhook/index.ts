@@ -1,4 +1,5 @@
 import { PermanentError, retryNoEarlierThan } from '../../core/basics/handler-errors.ts';
+import { withLinkedSignal } from '../../core/loops/linked-signal.ts';
 import { withoutBaggage } from '../../core/telemetry/telemetry.ts';
 import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 
@@ -31,27 +32,25 @@ export async function sendWebhook(webhook: Webhook): Promise<void> {
   const { body, signal } = webhook;
   signal?.throwIfAborted();
 
-  const request = new AbortController();
-  const abort = () => request.abort(signal?.reason);
-  signal?.addEventListener('abort', abort);
-  const timer = setTimeout(() => {
-    request.abort(new Error(`The receiver of the webhook did not respond within ${timeoutMs} ms (\`timeout\`).`));
-  }, timeoutMs);
+  await withLinkedSignal([signal], async (linked, request) => {
+    const timer = setTimeout(() => {
+      request.abort(new Error(`The receiver of the webhook did not respond within ${timeoutMs} ms (\`timeout\`).`));
+    }, timeoutMs);
 
-  try {
-    const options = { method: 'POST', redirect: 'manual', signal: request.signal, headers, body } as const;
-    const response = await withoutBaggage(() => fetch(url, options)).catch((error: unknown) => {
-      throw request.signal.aborted ? request.signal.reason : redacted(error, redact);
-    });
-    if (!response.ok) {
-      throw await refusalOf(response, redact);
+    try {
+      const options = { method: 'POST', redirect: 'manual', signal: linked, headers, body } as const;
+      const response = await withoutBaggage(() => fetch(url, options)).catch((error: unknown) => {
+        throw linked.aborted ? linked.reason : redacted(error, redact);
+      });
+      if (!response.ok) {
+        throw await refusalOf(response, redact);
+      }
+      // The webhook has arrived, even if the rest of the response doesn't.
+      await response.body?.cancel().catch(() => {});
+    } finally {
+      clearTimeout(timer);
     }
-    // The webhook has arrived, even if the rest of the response doesn't.
-    await response.body?.cancel().catch(() => {});
-  } finally {
-    clearTimeout(timer);
-    signal?.removeEventListener('abort', abort);
-  }
+  });
 }
 
 /** A copy of a network error with only its messages and code. Other properties can hold raw bytes of the response. */

@@ -55,9 +55,7 @@ export function signedRequest(webhook: Webhook): SignedRequest {
   if ((url.username !== '' || url.password !== '') && !headers.has('authorization')) {
     headers.set('authorization', `Basic ${decoded(`${url.username}:${url.password}`).toString('base64')}`);
   }
-  const values = [...keys];
-  headers.forEach(value => values.push(value));
-  const redact = redactorOf(url, values);
+  const redact = redactorOf(url, [...keys, ...headers.values()]);
   url.username = '';
   url.password = '';
 
@@ -101,7 +99,7 @@ function headerIdOf(id: unknown): string {
 }
 
 function checkedUrl(url: unknown): URL {
-  const parsed = URL.canParse(String(url)) ? new URL(String(url)) : null;
+  const parsed = URL.parse(String(url));
   if (parsed === null || !['http:', 'https:'].includes(parsed.protocol)) {
     throw invalid('url', 'be a valid URL that begins with `https://` or `http://`', url);
   }
