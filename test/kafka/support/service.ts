@@ -31,18 +31,15 @@ export function useKafka(clusterOptions?: KafkaClusterOptions): Setting {
   } as Setting;
 
   beforeAll(async () => {
-    [setting.cluster, setting.orm] = await Promise.all([
-      KafkaCluster.start(clusterOptions),
-      createOrm('postgresql', jobEntities),
-    ]);
+    setting.orm = await createOrm('postgresql', jobEntities);
+    setting.cluster = await KafkaCluster.start(clusterOptions);
     setting.peer = await KafkaPeer.connect(setting.cluster.brokers);
     await setting.orm.em.fork().execute('create table effect (n serial, service text, id text)');
   }, 600_000);
   afterEach(() => Promise.all(services.splice(0).map(service => service.stop())));
-  afterAll(async () => {
-    await Promise.all([setting.peer.close(), dropOrm(setting.orm)]);
-    await setting.cluster.stop();
-  });
+  afterAll(() => Promise.all([setting.peer.close(), dropOrm(setting.orm)]));
+  // A hook of its own also runs if the setup has failed halfway.
+  afterAll(() => setting.cluster?.stop());
 
   return setting;
 }
