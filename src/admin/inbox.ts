@@ -91,9 +91,9 @@ export interface InboxControl {
    * delivery has no message id, so it is handled if it arrives again after `read` was fixed. The messages that wait
    * behind an erased holder then run.
    *
-   * With `ids` or `keys`, it also erases stored messages whose replay waits for a retry, and with `ids` unstored ones whose
+   * With `ids`, it also erases stored messages whose replay waits for a retry, and unstored ones whose
    * replay waits for a delivery. `running` is present if started replays remain, which may still take effect. Even with
-   * `ids` or `keys`, it leaves those whose handler is running, unreadable deliveries, and with `group`, `since` or
+   * `ids`, it leaves those whose handler is running, unreadable deliveries, and with `group`, `since` or
    * `before` all that may match, because the start of a replay clears the time of the failure.
    *
    * An unstored replay that has been redelivered is a live message again. It stays, and only `ids` count it as `running`.

@@ -131,9 +131,7 @@ forEachDriver(driver => {
   });
 
   describe('inbox.discard()', () => {
-    const filters: InboxFilter[] = [{ keys: ['k'] }, { ids: ['a', 'b'] }];
-
-    test.each<InboxFilter>([{}, { consumers: ['billing'], names: ['order.paid'] }])(
+    test.each<InboxFilter>([{}, { consumers: ['billing'], names: ['order.paid'] }, { keys: ['k'] }])(
       'with %j leaves and counts a replay that waits for its retry, which then takes effect',
       async filter => {
         await add({ id: 'a', key: 'k' }, { id: 'b', key: 'k', state: 'queued' });
@@ -149,7 +147,8 @@ forEachDriver(driver => {
       },
     );
 
-    test.each(filters)('with %j erases a replay that waits for its retry, which then has no effect', async filter => {
+    test('with `ids` erases a replay that waits for its retry, which then has no effect', async () => {
+      const filter = { ids: ['a', 'b'] };
       await add({ id: 'a', key: 'k' }, { id: 'b', key: 'k', state: 'queued' });
       await start('a');
       await handle('a', new SnoozeError('5s'));

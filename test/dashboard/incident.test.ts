@@ -175,25 +175,19 @@ forEachDriver(driver => {
     }
   });
 
-  test('a discard takes the replay that waits for its retry, and reports the running one', async () => {
+  test('a discard of one message takes a replay that waits for its retry, but no running one', async () => {
     const started = { key: 'k', at: null, received: on.clock.now() };
     await add({ id: 'retrying', state: 'queued', receipt: 'failed', ...started });
     await add({ id: 'running', state: 'running', receipt: 'processing', ...started });
     await lease('running');
-    const [address] = linksIn(await visitor.get({ ...list, key: 'k' }), 'Discard all');
 
     await execute(`update durable_inbox_content set due_at = ? where state = 'queued'`, [on.clock.now() + 1e7]);
     expect(await read({})).toContain('1 replayed message is waiting for a retry');
     expect(await read(replays)).toMatch(/retrying · for billing .*Discard….*running · for billing/);
-    const preview = await visitor.get(address!);
-    const result = await visitor.post(address!, confirmationIn(preview));
-    const single = await visitor.post(replays, { action: 'discard-dead-letter', id: 'running', consumer: 'billing' });
+    const discard = (id: string) => visitor.post(replays, { action: 'discard-dead-letter', id, consumer: 'billing' });
+    await discard('retrying');
 
-    expect(textOf(preview.text)).toMatch(
-      /Discard 1 dead letter\?.*1 won’t be discarded, because its replay has started/,
-    );
-    expect(await follow(result)).toContain('Discarded: 1. Started replays that remain, and may take effect: 1.');
-    expect(await follow(single)).toContain('wasn’t discarded, because its replay is running');
+    expect(await follow(await discard('running'))).toContain('wasn’t discarded, because its replay is running');
     expect(await stored()).toEqual(['running']);
   });
 

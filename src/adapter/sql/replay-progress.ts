@@ -83,14 +83,6 @@ export function startedReplays(t: Tables, filter: InboxFilter, consumer: string,
   `;
 }
 
-/** A consumer's stored messages whose replay was requested, whether or not it has started. */
-export function requestedReplays(t: Tables, filter: InboxFilter, consumer: string) {
-  return sql<TableRow<'content', 'message_id' | 'consumer'>>`
-    select message_id, consumer from (${candidatesOf(t, filter, consumer)}) as c
-    where due_at is not null and ${ofReceipt(t, sql`1`, sql`not ${waitsForKey}`)} is not null
-  `;
-}
-
 function candidatesOf(t: Tables, { ids, keys }: InboxFilter, consumer: string): Statement {
   const hasKey = oneOf(sql`ordering_key`, keys?.map(storedKey));
   const from = (index: string) => sql`select ${contentColumns} from ${t.content} ${t.syntax.useIndex(index)}`;

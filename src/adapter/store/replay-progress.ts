@@ -8,7 +8,6 @@ import { discardedError } from '../sql/inbox.ts';
 import {
   countFailing,
   replayPhases,
-  requestedReplays,
   startedReplays,
   unstoredReplays,
   type StartedRow,
@@ -18,7 +17,7 @@ import { allReceipts, anyRow, partEnd, rangePart } from '../sql/search/messages.
 import type { Session } from '../sql/session.ts';
 import type { Numeric } from '../sql/table-rows.ts';
 import type { StoreDeps } from './store-deps.ts';
-import { canReadContent, keyOf } from './stored-content.ts';
+import { canReadContent } from './stored-content.ts';
 
 /** The limit of each count, as for jobs. */
 const maxCounted = 10_000;
@@ -111,26 +110,18 @@ export async function startedReplaysOf(
   return rows.filter(row => mayBeMember(row, scope)).map(row => toStarted(row, scope));
 }
 
-/** The stored messages whose replay was requested or has started, by `keyOf()`. */
-export async function requestedReplaysOf(deps: StoreDeps, scope: InboxScope): Promise<Set<string>> {
-  const session = deps.bulkSearching ?? deps.session;
-  const requested = new Set<string>();
-  for (const consumer of new Set(scope.consumers ?? (await consumersWithDueContent(session)))) {
-    (await session.read(requestedReplays(session.tables, scope, consumer))).forEach(row => requested.add(keyOf(row)));
-  }
-
-  return requested;
-}
-
 function mayBeMember({ message_id: id, consumer, error }: StartedRow, { isMember }: InboxScope): boolean {
   // A message at its delivery limit was listed with another error than its own.
   const errors = error === null ? [undefined] : [error, discardedError];
   return errors.some(each => isMember?.({ id, consumer, error: each }) !== false);
 }
 
-/** A started replay isn't listed, so only a caller who names it means to discard it. */
-export function namesReplays({ ids, keys, isByFailure }: InboxScope): boolean {
-  return (ids ?? keys) !== undefined && !isByFailure;
+/**
+ * A started replay isn't listed, so only a caller who names it means to discard it. A key doesn't name it, because a
+ * waiting message of that key looks the same after one failure.
+ */
+export function namesReplays({ ids, isByFailure }: InboxScope): boolean {
+  return ids !== undefined && !isByFailure;
 }
 
 function toStarted(row: StartedRow, scope: InboxScope): StartedReplay {
