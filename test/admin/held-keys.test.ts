@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { ReplayOutOfOrderError, type InboxFilter } from '../../src/index.ts';
+import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { everything, textOf, Visitor } from '../dashboard/support/visitor.ts';
 import { adapterOf } from '../support/adapter.ts';
@@ -84,6 +85,32 @@ forEachDriver(driver => {
         expect(await stored('queued')).toEqual(['returned', 'shipped']);
       },
     );
+
+    test('survives a repeated discard of its key after it has failed once', async () => {
+      await hold();
+      await on.jobs.inbox.discard({ keys: ['order:42'] }, all);
+      await execute(`update durable_inbox_content set token = null, due_at = 1 where message_id = 'shipped'`);
+      await execute(
+        `update durable_inbox_message set failure_count = 1, last_error = 'Error' where message_id = 'shipped'`,
+      );
+
+      expect(await on.jobs.inbox.discard({ keys: ['order:42'] }, all)).toEqual({ matched: 1, affected: 0, running: 1 });
+      expect(await stored()).toEqual(['returned', 'shipped']);
+    });
+
+    test('is stuck if it has no key, and no consumer runs it', async () => {
+      const inbox = Reflect.get(on.jobs.unitOfWork, inboxAccess) as InboxAccess;
+      const message = { id: 'moved', name: 'order.paid', version: '1', content: '{}' };
+      const delivery = { copy: { fields: {}, body: Buffer.alloc(0) }, source: 'billing', isRedelivery: true };
+      const place = { key: null, isOrdered: false, position: undefined, sentAt: undefined, arrivedAt: 1 };
+      await inbox
+        .deadLettersOf('billing', { addresses: ['billing'] })
+        .store({ message, ...delivery, ...place }, 'waiting');
+      expect(await problems()).toEqual([]);
+
+      on.clock.advance(600_000);
+      expect(await problems()).toEqual(['messages_stuck']);
+    });
 
     test.each(['null', '?'])('survives the discard that frees it, and during which it fails (%#)', async finishedAt => {
       await hold();

@@ -466,6 +466,23 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(log.of('consumer_blocked')).toEqual([]);
   });
 
+  test("takes stops for a crash loop while a message near its limit can't be stored", async () => {
+    await declare('quorum');
+    await publish(['a:0']);
+    await redeliver(1, 15);
+    await sql(`create trigger refuse before insert on durable_inbox_content when new.consumer <> ''
+      begin select raise(abort, 'refused'); end`);
+    for (let starts = 1; starts <= 5; starts++) {
+      const consumer = await consume(snooze);
+      await until(() => log.of('message_near_delivery_limit').length === starts);
+      await consumer.stop();
+    }
+    await consume();
+    await sql('drop trigger refuse');
+
+    expect(log.of('consumer_blocked')).toMatchObject([{ queue }]);
+  });
+
   test('takes stops for a crash loop if they come before the prefetch has arrived', async () => {
     await declare('quorum');
     for (const id of keyed(200)) {

@@ -1,4 +1,7 @@
 import { expect, test } from '@jest/globals';
+import { sql } from '../../src/adapter/sql/statement.ts';
+import { query, tables } from './simulation/database.ts';
+import { unprocessed } from './simulation/scripts.ts';
 import type { Sent } from './simulation/setup.ts';
 import { World } from './simulation/world.ts';
 
@@ -163,6 +166,38 @@ test.each([
     expect(world.rules.fateOf(last).hasEffect).toBe(true);
   }),
 );
+
+test('each message is acknowledged as soon as it has moved, so that crashes leave ever fewer to store', () =>
+  new World({ deliveryLimit: 6 }).run(async world => {
+    world.addedLatencyMs = 10;
+    const all = Array.from({ length: 200 }, () => world.send({ key: 'a' }));
+    for (let crashes = 0; crashes < 5 && world.broker.unfinished().length > 0; crashes++) {
+      const replica = world.replicas[0]!;
+      while (replica.log.of('message_near_delivery_limit').length === 0) await world.time.sleep(100);
+      await world.time.sleep(6000);
+      replica.crash();
+      while (world.replicas[0] === replica) await world.time.sleep(100);
+    }
+
+    expect(world.broker.unfinished()).toEqual([]);
+    await world.until('all are processed', () => unprocessed(world, all));
+    expect(world.rules.effects).toEqual(all);
+  }));
+
+test('a moved message that snoozes for long is claimed rarely', () =>
+  new World({ deliveryLimit: 7 }).run(async world => {
+    const sent = world.send({ key: 'a', defect: 'snoozing' });
+    await world.time.sleep(1000);
+    query(sql`update ${tables.inbox} set next_attempt_at = next_attempt_at + 36000000000`);
+    world.fix();
+    await world.deploy();
+    await world.time.sleep(60_000);
+    let claims = 0;
+    world.onStatement = text => void (text.includes(`state = 'running', due_at`) && claims++);
+    await world.time.sleep(4_000_000);
+
+    expect([claims, keptOf(world, sent)]).toEqual([1, storedAsWaiting]);
+  }));
 
 test('a snooze keeps its length when its message moves to the database', () =>
   new World({ deliveryLimit: 7 }).run(async world => {

@@ -5,7 +5,7 @@ import type { Intake } from '../source.ts';
 import type { CrashLoopGuard } from './crash-loop-guard.ts';
 
 interface AdmissionParts {
-  readonly intake: Pick<Intake<never>, 'needsOrder' | 'newLease' | 'subscriptions' | 'setBlocked' | 'checkInbox'>;
+  readonly intake: Intake<never>;
   readonly guard: CrashLoopGuard;
   readonly checkQueue: () => Promise<Replies.AssertQueue>;
   readonly subscribe: () => Promise<void>;
@@ -63,9 +63,7 @@ export class Admission {
 
   async #isAdmitted({ messageCount }: Replies.AssertQueue): Promise<boolean> {
     const { intake, guard, ended } = this.#parts;
-    const isAdmitted = await guard
-      .admit(intake.subscriptions, messageCount, ended)
-      .catch(() => void intake.checkInbox());
+    const isAdmitted = await guard.admit(intake, messageCount, ended).catch(() => void intake.checkInbox());
     if (isAdmitted === false) intake.setBlocked(crashLoop);
     return isAdmitted === true;
   }

@@ -1,11 +1,11 @@
 import { settlesWithin, sleep } from '../../core/loops/waiting.ts';
 import type { Intake } from '../source.ts';
 
-type Counter = Intake<never>['subscriptions'];
+type Receiver = Pick<Intake<never>, 'subscriptions' | 'isStoring'>;
 
 /** So many subscriptions in a row, or redeliveries of a message, indicate a crash loop. */
 const loopLength = 5;
-/** Enough to store a whole prefetch of messages that are near their delivery limit. */
+/** A consumer that has lived this long, and has stored the messages near their limit, is no part of a loop. */
 const provenAfterMs = 10_000;
 /** Longer than `provenAfterMs`, so that the processes of the loop end before they subscribe. */
 const trustedAfterMs = 20_000;
@@ -18,18 +18,19 @@ const resetMs = 1000;
  */
 export class CrashLoopGuard {
   readonly #trustedAt = performance.now() + trustedAfterMs;
-  #counter: Counter | undefined;
+  #receiver: Receiver | undefined;
   #ready = 0;
   #received = 0;
 
   /** Whether the consumer may subscribe to a queue without consumers now. Rejects if the database fails. */
-  async admit(counter: Counter, readyMessages: number, ended: AbortSignal): Promise<boolean> {
+  async admit(receiver: Receiver, readyMessages: number, ended: AbortSignal): Promise<boolean> {
+    const counter = receiver.subscriptions;
     if (readyMessages > 0 && performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
 
-    [this.#counter, this.#ready, this.#received] = [counter, readyMessages, 0];
+    [this.#receiver, this.#ready, this.#received] = [receiver, readyMessages, 0];
     if (readyMessages > 0) await counter.add();
     else void this.#reset();
-    void sleep(provenAfterMs, ended).then(() => (ended.aborted ? undefined : this.#reset()));
+    void this.#resetWhenProven(ended);
     return true;
   }
 
@@ -43,10 +44,19 @@ export class CrashLoopGuard {
     if (this.#received >= Math.min(this.#ready, prefetch)) await settlesWithin(this.#reset(), resetMs);
   }
 
-  /** Has an effect once after each admission. Never rejects. */
+  async #resetWhenProven(ended: AbortSignal): Promise<void> {
+    while (this.#receiver !== undefined && !ended.aborted) {
+      await sleep(provenAfterMs, ended);
+      if (!ended.aborted) await this.#reset();
+    }
+  }
+
+  /** Has an effect once after each admission, and none while a message is at risk. Never rejects. */
   async #reset(): Promise<void> {
-    const counter = this.#counter;
-    this.#counter = undefined;
-    await counter?.reset().catch(() => {});
+    const receiver = this.#receiver;
+    if (receiver === undefined || receiver.isStoring()) return;
+
+    this.#receiver = undefined;
+    await receiver.subscriptions.reset().catch(() => {});
   }
 }

@@ -115,7 +115,7 @@ export abstract class Link implements Deliveries {
     const { time, random } = this.parts;
     if (this.isBroken) return;
 
-    this.isBroken = true;
+    this.isBroken = this.parts.rules.hasBrokenConnection = true;
     time.after(random.oneOf([0, 50, 5000]), () => void this.close(new Error('The connection broke.')), this.process);
     time.after(random.oneOf([0, 50, 20_000]), () => this.leave());
   }

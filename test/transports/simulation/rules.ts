@@ -47,6 +47,7 @@ export class Rules {
   readonly effects: Sent[] = [];
   /** The first rule that was broken. Throwing it would only look like a failed handler to the consumer. */
   violation: string | null = null;
+  hasBrokenConnection = false;
   readonly #setup: Setup;
   readonly #time: VirtualTime;
   readonly #database: Database;
@@ -218,6 +219,8 @@ export class Rules {
     const { replayedWith, isDropped } = this.fateOf(sent);
     if (sent.key === null || isDropped) return;
     if (isReplay) this.#checkReplayOrder(sent, replayedWith ?? []);
+    // The only delivery of an earlier message may be lost with its connection, or be stored later by its holder.
+    if (isReplay && this.#setup.deliveryLimit === 1 && this.hasBrokenConnection) return;
     if (this.#hasLeftLine(sent)) return;
 
     const line = this.#lines.get(sent.key);
