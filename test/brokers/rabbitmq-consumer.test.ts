@@ -466,21 +466,25 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(log.of('consumer_blocked')).toEqual([]);
   });
 
-  test("takes stops for a crash loop while a message near its limit can't be stored", async () => {
+  test('receives nothing after three consumers have left a message near its limit unstored, until `prefetch` changes', async () => {
     await declare('quorum');
     await publish(['a:0']);
     await redeliver(1, 15);
     await sql(`create trigger refuse before insert on durable_inbox_content when new.consumer <> ''
       begin select raise(abort, 'refused'); end`);
-    for (let starts = 1; starts <= 5; starts++) {
-      const consumer = await consume(snooze);
+    for (let starts = 1; starts <= 3; starts++) {
+      const consumer = await consume(() => Promise.reject(new SnoozeError('1s')));
       await until(() => log.of('message_near_delivery_limit').length === starts);
       await consumer.stop();
     }
-    await consume();
     await sql('drop trigger refuse');
-
+    const refused = await consume();
     expect(log.of('consumer_blocked')).toMatchObject([{ queue }]);
+    expect(await state()).toMatchObject({ messageCount: 1, consumerCount: 0 });
+
+    await refused.stop();
+    await consume(undefined, { prefetch: 100 });
+    await until(() => handled.length === 1);
   });
 
   test('takes stops for a crash loop if they come before the prefetch has arrived', async () => {

@@ -184,6 +184,21 @@ test('each message is acknowledged as soon as it has moved, so that crashes leav
     expect(world.rules.effects).toEqual(all);
   }));
 
+test('a move that an outage has interrupted sends few statements for each message', () =>
+  new World({ deliveryLimit: 6 }).run(async world => {
+    const all = Array.from({ length: 200 }, () => world.send({ key: 'a' }));
+    while (world.logged('message_near_delivery_limit').length < all.length) await world.time.sleep(10);
+    world.setDatabase('down');
+    await world.time.sleep(3000);
+    world.setDatabase('up');
+    let writes = 0;
+    world.onStatement = text => void (text.includes('set finished_at = null, next_attempt_at = case') && writes++);
+    await world.until('all are processed', () => unprocessed(world, all));
+
+    expect(writes).toBeGreaterThan(100);
+    expect(writes).toBeLessThanOrEqual(all.length);
+  }));
+
 test('a moved message that snoozes for long is claimed rarely', () =>
   new World({ deliveryLimit: 7 }).run(async world => {
     const sent = world.send({ key: 'a', defect: 'snoozing' });

@@ -10,6 +10,8 @@ export class LimitWrite {
   readonly #delays = new Backoff(1000, 10_000);
   readonly firstWrite: Promise<void>;
   #isStored = false;
+  /** Shared, because each later message of its key asks for this write too. */
+  #writing: Promise<boolean> | undefined;
 
   /** @param write resolves with whether it has stored the message, and never rejects */
   constructor(write: () => Promise<boolean>, mayRepeat: () => boolean) {
@@ -22,7 +24,7 @@ export class LimitWrite {
     return this.#isStored;
   }
 
-  /** Waits for the first write, and makes another if necessary. It doesn't wait for a repeat, which may hang. */
+  /** Waits for the first write, and for another if necessary. */
   async complete(): Promise<void> {
     await this.firstWrite;
     await this.#writeUnlessStored();
@@ -36,6 +38,9 @@ export class LimitWrite {
   }
 
   async #writeUnlessStored(): Promise<void> {
-    if (!this.#isStored && (await this.#write())) this.#isStored = true;
+    if (this.#isStored) return;
+
+    this.#isStored = await (this.#writing ??= this.#write());
+    this.#writing = undefined;
   }
 }

@@ -7,6 +7,7 @@ import type { CrashLoopGuard } from './crash-loop-guard.ts';
 interface AdmissionParts {
   readonly intake: Intake<never>;
   readonly guard: CrashLoopGuard;
+  readonly prefetch: number;
   readonly checkQueue: () => Promise<Replies.AssertQueue>;
   readonly subscribe: () => Promise<void>;
   readonly ended: AbortSignal;
@@ -62,10 +63,10 @@ export class Admission {
   }
 
   async #isAdmitted({ messageCount }: Replies.AssertQueue): Promise<boolean> {
-    const { intake, guard, ended } = this.#parts;
-    const isAdmitted = await guard.admit(intake, messageCount, ended).catch(() => void intake.checkInbox());
-    if (isAdmitted === false) intake.setBlocked(crashLoop);
-    return isAdmitted === true;
+    const { intake, guard, prefetch, ended } = this.#parts;
+    const refusal = await guard.admit(intake, prefetch, messageCount, ended).catch(() => void intake.checkInbox());
+    if (refusal) intake.setBlocked(refusal);
+    return refusal === null;
   }
 
   async #subscribe(): Promise<void> {
@@ -94,5 +95,3 @@ export class Admission {
 
 const foreignConsumer =
   "another program, or an older version, consumes the queue, and this consumer waits until it has gone, to keep the keys' order";
-const crashLoop =
-  'several consumers in a row have ended right after their start, so a process must run for 20 s before it receives, to spare the delivery limit';

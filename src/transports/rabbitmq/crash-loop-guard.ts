@@ -1,10 +1,12 @@
 import { settlesWithin, sleep } from '../../core/loops/waiting.ts';
 import type { Intake } from '../source.ts';
 
-type Receiver = Pick<Intake<never>, 'subscriptions' | 'isStoring'>;
-
+/** From this many redeliveries, a message is near its limit: a quorum queue discards it after 20 by default. */
+export const nearLimit = 15;
 /** So many subscriptions in a row, or redeliveries of a message, indicate a crash loop. */
 const loopLength = 5;
+/** How many subscriptions may fail to store the messages near their limit. The other deliveries are for another `prefetch`. */
+const maxRescues = 3;
 /** A consumer that has lived this long, and has stored the messages near their limit, is no part of a loop. */
 const provenAfterMs = 10_000;
 /** Longer than `provenAfterMs`, so that the processes of the loop end before they subscribe. */
@@ -12,40 +14,52 @@ const trustedAfterMs = 20_000;
 const resetMs = 1000;
 
 /**
- * Keeps processes that end right after their start from using up the deliveries of all prefetched messages. Each counts
- * its subscription beforehand, because it may not live to see a delivery. After several, a consumer must first survive.
- * Only an admitted consumer resets the count, because only it can see that no message is at risk.
+ * Keeps crashing processes from using up the deliveries of all prefetched messages. Each counts its subscription beforehand,
+ * because it may not live to see a delivery. After several, a consumer must first survive. That doesn't help if receiving
+ * causes the crash, so those that receive messages near their limit are counted too, and then none is admitted. Only an
+ * admitted consumer resets the counts, because only it can see that no message is at risk.
  */
 export class CrashLoopGuard {
   readonly #trustedAt = performance.now() + trustedAfterMs;
-  #receiver: Receiver | undefined;
-  #ready = 0;
-  #received = 0;
+  #admitted: { readonly intake: Intake<never>; readonly prefetch: number; isRescuing?: true } | undefined;
+  /** How many deliveries of the first prefetch haven't arrived. */
+  #missing = 0;
+  #isFirst = true;
 
-  /** Whether the consumer may subscribe to a queue without consumers now. Rejects if the database fails. */
-  async admit(receiver: Receiver, readyMessages: number, ended: AbortSignal): Promise<boolean> {
-    const counter = receiver.subscriptions;
-    if (readyMessages > 0 && performance.now() < this.#trustedAt && (await counter.read()) >= loopLength) return false;
+  /** Returns null if the consumer may subscribe to a queue without consumers now, or else why not. Rejects if the database fails. */
+  async admit(intake: Intake<never>, prefetch: number, ready: number, ended: AbortSignal): Promise<string | null> {
+    const subscriptions = intake.counter('subscriptions');
+    if (ready > 0) {
+      if ((await intake.counter(`rescues ${prefetch}`).read()) >= maxRescues) return failedRescues;
+      if (performance.now() < this.#trustedAt && (await subscriptions.read()) >= loopLength) return crashLoop;
+      await subscriptions.add();
+    }
 
-    [this.#receiver, this.#ready, this.#received] = [receiver, readyMessages, 0];
-    if (readyMessages > 0) await counter.add();
-    else void this.#reset();
+    [this.#admitted, this.#missing, this.#isFirst] = [{ intake, prefetch }, Math.min(ready, prefetch), true];
+    if (ready === 0) void this.#reset();
     void this.#resetWhenProven(ended);
-    return true;
+    return null;
   }
 
   /** Call it for each delivery before a stop. A queue delivers returned messages first, so the first one shows any risk. */
   delivered(redeliveries: number): void {
-    if (this.#received++ === 0 && redeliveries < loopLength) void this.#reset();
+    const admitted = this.#admitted;
+    if (this.#isFirst && redeliveries < loopLength) void this.#reset();
+    if (admitted !== undefined && !admitted.isRescuing && redeliveries >= nearLimit) {
+      admitted.isRescuing = true;
+      void Promise.allSettled([admitted.intake.counter(`rescues ${admitted.prefetch}`).add()]);
+    }
+    this.#isFirst = false;
+    this.#missing--;
   }
 
   /** Call it after an orderly stop. That stores the messages near their limit, but only those that had arrived. Never rejects. */
-  async stopped(prefetch: number): Promise<void> {
-    if (this.#received >= Math.min(this.#ready, prefetch)) await settlesWithin(this.#reset(), resetMs);
+  async stopped(): Promise<void> {
+    if (this.#missing <= 0) await settlesWithin(this.#reset(), resetMs);
   }
 
   async #resetWhenProven(ended: AbortSignal): Promise<void> {
-    while (this.#receiver !== undefined && !ended.aborted) {
+    while (this.#admitted !== undefined && !ended.aborted) {
       await sleep(provenAfterMs, ended);
       if (!ended.aborted) await this.#reset();
     }
@@ -53,10 +67,15 @@ export class CrashLoopGuard {
 
   /** Has an effect once after each admission, and none while a message is at risk. Never rejects. */
   async #reset(): Promise<void> {
-    const receiver = this.#receiver;
-    if (receiver === undefined || receiver.isStoring()) return;
+    if (this.#admitted === undefined || this.#admitted.intake.isStoring()) return;
 
-    this.#receiver = undefined;
-    await receiver.subscriptions.reset().catch(() => {});
+    const { intake, prefetch } = this.#admitted;
+    this.#admitted = undefined;
+    await Promise.allSettled(['subscriptions', `rescues ${prefetch}`].map(name => intake.counter(name).reset()));
   }
 }
+
+const crashLoop =
+  'several consumers in a row have ended right after their start, so a process must run for 20 s before it receives, to spare the delivery limit';
+const failedRescues =
+  'three consumers in a row have ended before they had stored the messages that the queue is about to discard, so none receives until you change `prefetch`. Lower it if that many messages exhaust the memory';

@@ -31,7 +31,14 @@ export class RedeliveringLink extends Link {
     const checkQueue = () => this.request(state);
     const subscribe = () => this.request(() => this.#subscribe());
     const ended = AbortSignal.any([this.#ended.signal, intake.stopping]);
-    const admission = new Admission({ intake, guard: new CrashLoopGuard(), checkQueue, subscribe, ended });
+    const admission = new Admission({
+      intake,
+      guard: new CrashLoopGuard(),
+      prefetch: 1000,
+      checkQueue,
+      subscribe,
+      ended,
+    });
     const receiving = checkQueue()
       .then(queue => admission.trySubscribe(queue))
       .then(() => admission.run());
