@@ -466,7 +466,7 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(log.of('consumer_blocked')).toEqual([]);
   });
 
-  test('receives nothing after three consumers have left a message near its limit unstored, until `prefetch` changes', async () => {
+  test('receives nothing after three consumers have left a message near its limit unstored, except with a small `prefetch`', async () => {
     await declare('quorum');
     await publish(['a:0']);
     await redeliver(1, 15);
@@ -483,8 +483,12 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
     expect(await state()).toMatchObject({ messageCount: 1, consumerCount: 0 });
 
     await refused.stop();
-    await consume(undefined, { prefetch: 100 });
+    const small = await consume(undefined, { prefetch: 20 });
     await until(() => handled.length === 1);
+    await small.stop();
+    await publish(['a:1']);
+    await consume();
+    await until(() => handled.length === 2);
   });
 
   test('takes stops for a crash loop if they come before the prefetch has arrived', async () => {

@@ -5,8 +5,9 @@ import type { Intake } from '../source.ts';
 export const nearLimit = 15;
 /** So many subscriptions in a row, or redeliveries of a message, indicate a crash loop. */
 const loopLength = 5;
-/** How many subscriptions may fail to store the messages near their limit. The other deliveries are for another `prefetch`. */
-const maxRescues = 3;
+/** Two consumers have failed to store a message with so many redeliveries. The remaining ones are for a `safePrefetch`. */
+const lastTry = nearLimit + 2;
+const safePrefetch = 20;
 /** A consumer that has lived this long, and has stored the messages near their limit, is no part of a loop. */
 const provenAfterMs = 10_000;
 /** Longer than `provenAfterMs`, so that the processes of the loop end before they subscribe. */
@@ -16,12 +17,12 @@ const resetMs = 1000;
 /**
  * Keeps crashing processes from using up the deliveries of all prefetched messages. Each counts its subscription beforehand,
  * because it may not live to see a delivery. After several, a consumer must first survive. That doesn't help if receiving
- * causes the crash, so those that receive messages near their limit are counted too, and then none is admitted. Only an
- * admitted consumer resets the counts, because only it can see that no message is at risk.
+ * causes the crash, so a last try is recorded too, and if it fails, only a small prefetch is admitted. Only an admitted
+ * consumer resets the counts, because only it can see that no message is at risk.
  */
 export class CrashLoopGuard {
   readonly #trustedAt = performance.now() + trustedAfterMs;
-  #admitted: { readonly intake: Intake<never>; readonly prefetch: number; isRescuing?: true } | undefined;
+  #admitted: { readonly intake: Intake<never>; isLastTry?: true } | undefined;
   /** How many deliveries of the first prefetch haven't arrived. */
   #missing = 0;
   #isFirst = true;
@@ -30,12 +31,12 @@ export class CrashLoopGuard {
   async admit(intake: Intake<never>, prefetch: number, ready: number, ended: AbortSignal): Promise<string | null> {
     const subscriptions = intake.counter('subscriptions');
     if (ready > 0) {
-      if ((await intake.counter(`rescues ${prefetch}`).read()) >= maxRescues) return failedRescues;
+      if (prefetch > safePrefetch && (await intake.counter('last tries').read()) > 0) return failedLastTry;
       if (performance.now() < this.#trustedAt && (await subscriptions.read()) >= loopLength) return crashLoop;
       await subscriptions.add();
     }
 
-    [this.#admitted, this.#missing, this.#isFirst] = [{ intake, prefetch }, Math.min(ready, prefetch), true];
+    [this.#admitted, this.#missing, this.#isFirst] = [{ intake }, Math.min(ready, prefetch), true];
     if (ready === 0) void this.#reset();
     void this.#resetWhenProven(ended);
     return null;
@@ -45,9 +46,9 @@ export class CrashLoopGuard {
   delivered(redeliveries: number): void {
     const admitted = this.#admitted;
     if (this.#isFirst && redeliveries < loopLength) void this.#reset();
-    if (admitted !== undefined && !admitted.isRescuing && redeliveries >= nearLimit) {
-      admitted.isRescuing = true;
-      void Promise.allSettled([admitted.intake.counter(`rescues ${admitted.prefetch}`).add()]);
+    if (admitted !== undefined && !admitted.isLastTry && redeliveries >= lastTry) {
+      admitted.isLastTry = true;
+      void Promise.allSettled([admitted.intake.counter('last tries').add()]);
     }
     this.#isFirst = false;
     this.#missing--;
@@ -69,13 +70,13 @@ export class CrashLoopGuard {
   async #reset(): Promise<void> {
     if (this.#admitted === undefined || this.#admitted.intake.isStoring()) return;
 
-    const { intake, prefetch } = this.#admitted;
+    const { intake } = this.#admitted;
     this.#admitted = undefined;
-    await Promise.allSettled(['subscriptions', `rescues ${prefetch}`].map(name => intake.counter(name).reset()));
+    await Promise.allSettled(['subscriptions', 'last tries'].map(name => intake.counter(name).reset()));
   }
 }
 
 const crashLoop =
   'several consumers in a row have ended right after their start, so a process must run for 20 s before it receives, to spare the delivery limit';
-const failedRescues =
-  'three consumers in a row have ended before they had stored the messages that the queue is about to discard, so none receives until you change `prefetch`. Lower it if that many messages exhaust the memory';
+const failedLastTry =
+  'several consumers have ended while they held messages that the queue is about to discard, perhaps for lack of memory, so only one with `prefetch: 20` or less receives';
