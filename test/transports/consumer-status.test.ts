@@ -65,7 +65,7 @@ test('of many short pauses, only the first and its end are logged', () => {
 
 test('each message that could not be listed is named once', () => {
   const { status, log } = create();
-  for (const ids of [[], ['a'], ['a', 'b'], ['b']]) status.notListed(ids);
+  for (const ids of [[], ['a'], ['a', 'b'], ['b']]) status.notStored(ids);
 
   expect(log.of('stop_incomplete').map(({ messageIds }) => messageIds)).toEqual([['a'], ['b']]);
 });

@@ -171,6 +171,10 @@ test('each message is acknowledged as soon as it has moved, so that crashes leav
   new World({ deliveryLimit: 6 }).run(async world => {
     world.addedLatencyMs = 10;
     const all = Array.from({ length: 200 }, () => world.send({ key: 'a' }));
+    while (world.database.lettersOf(all[20]!).length === 0) await world.time.sleep(100);
+    expect(world.database.lettersOf(all.at(-1)!)).toEqual([]);
+    expect(world.rules.fateOf(all[0]!).answers).toEqual(['ack']);
+
     for (let crashes = 0; crashes < 5 && world.broker.unfinished().length > 0; crashes++) {
       const replica = world.replicas[0]!;
       while (replica.log.of('message_near_delivery_limit').length === 0) await world.time.sleep(100);
