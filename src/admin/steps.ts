@@ -140,7 +140,8 @@ function snapshotOf(step: StoredStep, counts: BatchCounts | null, withValue: boo
   return Object.freeze({
     name,
     kind,
-    state,
+    // A final failure is stored as done, but a compensation must not take it for a step that has had its effect.
+    state: state === 'done' && step.isFailure ? 'failed' : state,
     counts,
     deadline: deadline === null || isRejected ? null : dateOf(deadline),
     total: listedTotalOf(step),

@@ -9,7 +9,6 @@ export interface TimelineEntry extends StepSnapshot {
   /**
    * `open`, `sent` and `done` are those of a `StepSnapshot`. `retrying`: the step has failed, and will run again.
    * `failed`: it has ended its job or used its own `maxAttempts`, or the handler has gone on without it.
-   * If its `state` is `done`, only `redo` runs it again.
    */
   readonly status: 'open' | 'sent' | 'done' | 'retrying' | 'failed';
   /** When it first began. */
@@ -88,7 +87,7 @@ function entryOf(step: StoredStep, snapshot: StepSnapshot, failing: 'failed' | '
 
   return {
     ...snapshot,
-    status: isFailure ? (state === 'done' ? 'failed' : failing) : state,
+    status: isFailure && state === 'open' ? failing : state,
     startedAt: createdAt,
     endedAt: isFailure || state === 'done' ? updatedAt : null,
     attempts: (step.kind === 'step' ? step.total : 0) + (isFailure || state === 'sent' ? 0 : 1),

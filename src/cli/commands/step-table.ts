@@ -45,12 +45,12 @@ export function printSteps(
     stdout.line(
       styled(
         'dim',
-        `ERROR OF STEP ${redactor.name(name)}${state === 'done' ? ' (stored: only --redo runs it again)' : ''}`,
+        `ERROR OF STEP ${redactor.name(name)}${state === 'failed' ? ' (stored: only --redo runs it again)' : ''}`,
       ),
     );
     stdout.text(errorLine(redactor.text(error!)), '  ');
   }
-  const caught = steps.findLast(({ status, state }) => status === 'failed' && state === 'done');
+  const caught = steps.findLast(({ state }) => state === 'failed');
   if (caught && owner.state === 'failed') {
     stdout.line(`To redo the step, run: resurrect --redo=${shellQuote(redactor.name(caught.name))} ${jobArgs(owner)}`);
     stdout.line(compensationWarning);

@@ -72,7 +72,7 @@ forEachStore(world => {
       await runToEnd(handler);
       await world.jobs.resurrect('j');
       await runToEnd(handler);
-      expect([runs, (await world.jobs.timeline('j'))[0]!.state]).toEqual([1, 'done']);
+      expect([runs, (await world.jobs.steps('j'))[0]!.state]).toEqual([1, 'failed']);
       await world.jobs.resurrect('j', { redo: ['a'] });
       await runToEnd(handler);
 

@@ -68,7 +68,7 @@ export function suspensionNote({ state }: JobSnapshot, attempts: readonly Attemp
 export function failedBatchOf({ state }: JobSnapshot, steps: readonly TimelineEntry[]): TimelineEntry | undefined {
   // A batch starts when its first member is staged, so other steps can start after it and end before it.
   const done = steps
-    .filter(step => step.state === 'done')
+    .filter(step => step.state === 'done' || step.state === 'failed')
     .sort((a, b) => a.updatedAt.getTime() - b.updatedAt.getTime());
   const lastBatches = done.slice(done.findLastIndex(({ kind }) => kind !== 'batch') + 1);
 

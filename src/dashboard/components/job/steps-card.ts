@@ -54,7 +54,7 @@ export function stepAdvice(job: JobDetails, { all, redactor }: StepList): Conten
     return html`<p>The step ${nameOf(failed)} has failed, and will be retried.</p>`;
   }
   const advice =
-    failed?.state === 'done'
+    failed?.state === 'failed'
       ? `Its error is stored, so a retry takes the same branch unless you redo the step. ${compensationWarning}`
       : 'A retry skips the completed steps, and runs this one again.';
   return [
