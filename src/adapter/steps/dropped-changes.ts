@@ -4,22 +4,6 @@ import { watchSavepoint } from '../patches/transaction-commands.ts';
 import { deletedBy, isNew } from '../transactions/state/entity-graph.ts';
 import { recordOf, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 
-/** The warnings about changes that MikroORM itself drops. */
-export const droppedChangeWarnings = {
-  droppedChanges: {
-    event: 'unflushed_work',
-    message:
-      'a many-to-many relation was loaded while one of its collections had unflushed changes, which MikroORM can ' +
-      'drop; load its collections before you change one, or flush before the load',
-  },
-  droppedEntity: {
-    event: 'unflushed_work',
-    message:
-      'an entity that was persisted or added to a collection during a flush, as by an `afterCreate` hook, was not ' +
-      'written; persist it in `beforeFlush`, or write it with `em.insert(entity)`',
-  },
-} as const;
-
 /** A new entity that a flush has left unwritten. */
 interface LeftOver {
   readonly transaction: DriverTransaction | undefined;

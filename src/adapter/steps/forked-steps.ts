@@ -8,7 +8,7 @@ import { HeldConnections } from '../patches/held-connections.ts';
 import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
 import { entitiesOf } from '../transactions/state/entity-graph.ts';
 import { BranchTenants } from './branch-tenants.ts';
-import { collectionFields, droppedChangeWarnings } from './dropped-changes.ts';
+import { collectionFields } from './dropped-changes.ts';
 import { currentEms, type AttemptParts } from './attempt-parts.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
 import { EntityOwners } from './entity-owners.ts';
@@ -20,7 +20,12 @@ import { StepScope, watchTransactions } from './step-scope.ts';
 import { ownSubscriber, type OwnSubscriber } from '../transactions/state/own-subscribers.ts';
 
 const warnings = {
-  ...droppedChangeWarnings,
+  droppedChanges: {
+    event: 'unflushed_work',
+    message:
+      'a many-to-many relation was loaded while one of its collections had unflushed changes, which MikroORM can ' +
+      'drop; load its collections before you change one, or flush before the load',
+  },
   rolledBack: {
     event: 'unflushed_work',
     message:
@@ -218,10 +223,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   #checkUnwritten({ name, others, otherForks, hookEntities }: StepScope): StepError | undefined {
     const dropped = hookEntities.takeDropped();
-    if (dropped !== undefined) {
-      this.#warn('droppedEntity', { step: name, entity: classOf(dropped) });
-      return refusals.droppedByHook(name, dropped);
-    }
+    if (dropped !== undefined) return refusals.droppedByHook(name, dropped);
 
     // Only a warning, because work that outlives the step may still flush that fork.
     const ofOtherFork = otherForks.map(firstUnflushed).find(Boolean);

@@ -26,7 +26,6 @@ forEachDatabase(
     const failOnce = (job: Flow) => job.step('c', () => (job.attempt === 1 ? fail() : null));
 
     /** The state of a job for which these warnings are logged: a dropped entity fails it. */
-    const stateWith = (troubles: string[]) => (troubles.length > 0 ? 'failed' : 'succeeded');
 
     async function run(handle: (job: Flow) => Promise<unknown>, state = 'succeeded'): Promise<void> {
       const handler = await given(world, handle);
@@ -143,20 +142,20 @@ forEachDatabase(
       const remark = async (em: Em) => void em.create(Remark, { id: 9, amount: 0, cart: 1 });
       const rolledBack = (em: Em) => remark(em).then(() => em.flush().then(() => fail()));
 
-      test.each<[string, (em: Em) => Promise<unknown>, number, string[]]>([
-        ['is written by the last flush', remark, 1, []],
-        ['is refused if an earlier flush drops it', em => remark(em).then(() => em.flush()), 0, ['unflushed_work']],
-        ['is refused if a nested transaction drops it', em => em.transactional(remark), 0, ['unflushed_work']],
+      test.each<[string, (em: Em) => Promise<unknown>, number, string]>([
+        ['is written by the last flush', remark, 1, 'succeeded'],
+        ['is refused if an earlier flush drops it', em => remark(em).then(() => em.flush()), 0, 'failed'],
+        ['is refused if a nested transaction drops it', em => em.transactional(remark), 0, 'failed'],
         [
           'is not reported if its nested transaction rolls back',
           em => em.transactional(rolledBack).catch(ignore),
           0,
-          [],
+          'succeeded',
         ],
-      ])('%s', async (_, work, count, troubles) => {
-        await run(job => unit(job, async em => void (await work(em))), stateWith(troubles));
+      ])('%s', async (_, work, count, state) => {
+        await run(job => unit(job, async em => void (await work(em))), state);
 
-        expect([await world.orm.em.fork().count(NoticeCopy), world.log.troubles]).toEqual([count, troubles]);
+        expect([await world.orm.em.fork().count(NoticeCopy), world.log.troubles]).toEqual([count, []]);
       });
 
       // MikroORM 6 marks the collection as clean, so a plain step doesn't flush again.
@@ -179,16 +178,16 @@ forEachDatabase(
         expect([await world.orm.em.fork().count(Line, { cart: 1 }), await amount()]).toEqual([3, 1]);
       });
 
-      test.each<[string, (em: Em, cart: Cart) => unknown, number, string[]]>([
-        ['is written by the last flush', () => {}, 4, []],
+      test.each<[string, (em: Em, cart: Cart) => unknown, number, string]>([
+        ['is written by the last flush', () => {}, 4, 'succeeded'],
         [
           'is written or refused after a flush',
           em => em.flush(),
           isDropped ? 3 : 4,
-          isDropped ? ['unflushed_work'] : [],
+          isDropped ? 'failed' : 'succeeded',
         ],
-        ['is not reported once it is removed', flushAndRemove, 3, []],
-      ])('if it is only added to a collection, it %s', async (_, finish, count, troubles) => {
+        ['is not reported once it is removed', flushAndRemove, 3, 'succeeded'],
+      ])('if it is only added to a collection, it %s', async (_, finish, count, state) => {
         await run(
           job =>
             unit(job, async em => {
@@ -199,19 +198,24 @@ forEachDatabase(
               add(10);
               await finish(em, cart);
             }),
-          stateWith(troubles),
+          state,
         );
 
-        expect([await world.orm.em.fork().count(Line, { cart: 1 }), world.log.troubles]).toEqual([count, troubles]);
+        expect([await world.orm.em.fork().count(Line, { cart: 1 }), world.log.troubles]).toEqual([count, []]);
       });
     });
 
-    test.each<[string, (em: Em, line: Line) => unknown, number, string[]]>([
-      ['is written without its optional reference', (em, line) => em.create(NoticeCopy, { amount: 0, line }), 2, []],
-      ['is refused if it requires the reference', (em, line) => em.create(Receipt, { line }), 0, ['unflushed_work']],
+    test.each<[string, (em: Em, line: Line) => unknown, number, string]>([
+      [
+        'is written without its optional reference',
+        (em, line) => em.create(NoticeCopy, { amount: 0, line }),
+        2,
+        'succeeded',
+      ],
+      ['is refused if it requires the reference', (em, line) => em.create(Receipt, { line }), 0, 'failed'],
     ])(
       "a hook's entity doesn't bring back the deleted one that it refers to, and %s",
-      async (_, create, count, troubles) => {
+      async (_, create, count, state) => {
         const afterDelete = ({ em, entity }: { em: Em; entity: Line }) => void create(em, entity);
 
         await run(
@@ -220,12 +224,12 @@ forEachDatabase(
               em.getEventManager().registerSubscriber({ afterDelete } as object);
               em.remove(await em.find(Line, { cart: 1 }));
             }),
-          stateWith(troubles),
+          state,
         );
 
         const em = world.orm.em.fork();
         const counts = [await em.count(Line), await em.count(NoticeCopy, { line: null })];
-        expect([counts, world.log.troubles]).toEqual([[troubles.length > 0 ? 3 : 1, count], troubles]);
+        expect([counts, world.log.troubles]).toEqual([[state === 'failed' ? 3 : 1, count], []]);
       },
     );
 

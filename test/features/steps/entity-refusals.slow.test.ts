@@ -83,7 +83,7 @@ forEachShop(world => {
         place(job, em => (em.create(Remark, { id: 9, amount: 0, cart: 1 }), em.flush())),
       );
 
-      expect({ state, warnings }).toEqual({ state: 'failed', warnings: ['unflushed_work'] });
+      expect({ state, warnings }).toEqual({ state: 'failed', warnings: [] });
       expect(errors.map(String)).toEqual([expect.stringContaining('NoticeCopy that a hook persisted')]);
     });
   });
