@@ -30,7 +30,9 @@ test('an instrumented HTTP client sees the trace of a webhook, but not its bagga
 
   try {
     await recording.request('job', async span => {
-      await inBaggage({ tenant: 'acme' }, () => sendWebhook({ url, secret, id: 'w-1', body: '{}' }));
+      await inBaggage({ tenant: 'acme' }, () =>
+        sendWebhook({ url, secret, id: 'w-1', body: '{}', allowPrivate: true }),
+      );
       expect(seen).toEqual([{}, span.spanContext().spanId]);
     });
   } finally {

@@ -1,6 +1,7 @@
 import { PermanentError, retryNoEarlierThan } from '../../core/basics/handler-errors.ts';
 import { withLinkedSignal } from '../../core/loops/linked-signal.ts';
 import { withoutBaggage } from '../../core/telemetry/telemetry.ts';
+import { postToPublic, type Reply } from './public-request.ts';
 import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 
 export type { Webhook };
@@ -22,14 +23,16 @@ const throttlingStatuses = [429, 502, 503, 504];
  * but no other encoding.
  *
  * @throws InvalidOptionError for an invalid option, before the request is sent
- * @throws PermanentError on 410 Gone
+ * @throws PermanentError on 410 Gone. Without `allowPrivate`, also if the address isn't public, or `fetch` uses a proxy
  * @throws RetryAfterError on 429, 502, 503 or 504 with a valid `Retry-After` header. The job is retried at that time or
  * after its backoff, whichever is later
  * @throws Error on any other response, a timeout or a network error, so that the job is retried by its retry policy
  */
 export async function sendWebhook(webhook: Webhook): Promise<void> {
-  const { url, headers, timeoutMs, redact } = signedRequest(webhook);
-  const { body, signal } = webhook;
+  const signed = signedRequest(webhook);
+  const { timeoutMs, redact } = signed;
+  const { signal, allowPrivate } = webhook;
+  const post = allowPrivate ? postWithFetch : postToPublic;
   signal?.throwIfAborted();
 
   await withLinkedSignal([signal], async (linked, request) => {
@@ -38,50 +41,56 @@ export async function sendWebhook(webhook: Webhook): Promise<void> {
     }, timeoutMs);
 
     try {
-      const options = { method: 'POST', redirect: 'manual', signal: linked, headers, body } as const;
-      const response = await withoutBaggage(() => fetch(url, options)).catch((error: unknown) => {
+      const reply = await withoutBaggage(() => post(signed, linked)).catch((error: unknown) => {
+        if (error instanceof PermanentError) throw error;
         throw linked.aborted ? linked.reason : redacted(error, redact);
       });
-      if (!response.ok) {
-        throw await refusalOf(response, redact);
+      if (reply.status < 200 || reply.status > 299) {
+        throw await refusalOf(reply, redact);
       }
       // The webhook has arrived, even if the rest of the response doesn't.
-      await response.body?.cancel().catch(() => {});
+      await reply.close();
     } finally {
       clearTimeout(timer);
     }
   });
 }
 
-/** A copy of a network error with only its messages and code. Other properties can hold raw bytes of the response. */
-function redacted(error: unknown, redact: SignedRequest['redact']): Error {
-  const { message, cause } = Object(error) as Error;
-  if (cause === undefined) {
-    return new TypeError(redact(String(message)));
-  }
+async function postWithFetch({ url, headers, body }: SignedRequest, signal: AbortSignal): Promise<Reply> {
+  const response = await fetch(url, { method: 'POST', redirect: 'manual', signal, headers, body });
 
-  const { message: reason, code } = Object(cause) as NodeJS.ErrnoException;
-  const copy = Object.assign(new Error(redact(String(reason || code))), { code });
-  return new TypeError(redact(String(message)), { cause: copy });
+  return {
+    status: response.status,
+    retryAfter: response.headers.get('retry-after'),
+    body: response.body as Reply['body'],
+    close: () => response.body?.cancel().catch(() => {}),
+  };
 }
 
-async function refusalOf(response: Response, redact: SignedRequest['redact']): Promise<Error> {
-  const { status, headers } = response;
-  const excerpt = redact(await readBodyStart(response)).slice(0, maxExcerpt);
+/** A copy of a network error with only its message and code. Other properties can hold raw bytes of the response. */
+function redacted(error: unknown, redact: SignedRequest['redact']): Error {
+  const { message, code } = Object((Object(error) as Error).cause ?? error) as NodeJS.ErrnoException;
+  const cause = Object.assign(new Error(redact(String(message || code))), { code });
+
+  return new TypeError('The request of the webhook failed', { cause });
+}
+
+async function refusalOf({ status, retryAfter, body }: Reply, redact: SignedRequest['redact']): Promise<Error> {
+  const excerpt = redact(await readBodyStart(body)).slice(0, maxExcerpt);
   const message = `The receiver of the webhook answered ${status}${excerpt === '' ? '' : `: ${excerpt}`}`;
   if (status === 410) {
     return new PermanentError(message);
   }
 
-  const retryAt = throttlingStatuses.includes(status) ? instantOf(headers.get('retry-after') ?? '') : null;
+  const retryAt = throttlingStatuses.includes(status) ? instantOf(retryAfter ?? '') : null;
   return retryAt === null ? new Error(message) : retryNoEarlierThan(retryAt, message);
 }
 
-async function readBodyStart({ body }: Response): Promise<string> {
+async function readBodyStart(body: Reply['body']): Promise<string> {
   const decoder = new TextDecoder();
   let text = '';
   try {
-    for await (const chunk of (body ?? []) as unknown as AsyncIterable<Uint8Array>) {
+    for await (const chunk of body ?? []) {
       text += decoder.decode(chunk, { stream: true });
       if (text.length >= maxRead) {
         break;

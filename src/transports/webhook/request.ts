@@ -26,17 +26,32 @@ export interface Webhook {
   readonly headers?: Readonly<Record<string, string>>;
   /** How long to wait for the response. @default '30s' */
   readonly timeout?: Duration;
+  /**
+   * Sends the request with the global `fetch`, and so through its proxy or dispatcher, without checking the address.
+   * Set it only if you chose the URL, or if your proxy refuses internal addresses. @default false
+   */
+  readonly allowPrivate?: boolean;
 }
 
 export interface SignedRequest {
   /** Without user name and password, which `fetch` refuses with an error that quotes them. */
   readonly url: URL;
   readonly headers: Headers;
+  readonly body: string;
   readonly timeoutMs: number;
   readonly redact: (text: string) => string;
 }
 
-const known: ReadonlyArray<keyof Webhook> = ['url', 'secret', 'id', 'body', 'signal', 'headers', 'timeout'];
+const known: ReadonlyArray<keyof Webhook> = [
+  'url',
+  'secret',
+  'id',
+  'body',
+  'signal',
+  'headers',
+  'timeout',
+  'allowPrivate',
+];
 const secretPrefix = 'whsec_';
 
 /** @throws InvalidOptionError, which never contains a value that may be a credential */
@@ -46,6 +61,9 @@ export function signedRequest(webhook: Webhook): SignedRequest {
   }
   checkKnownRedacted(webhook, known);
   checkBody(webhook.body);
+  if (typeof (webhook.allowPrivate ?? false) !== 'boolean') {
+    throw new InvalidOptionError('allowPrivate', 'be a boolean', webhook.allowPrivate);
+  }
   const keys = keysOf(webhook.secret);
   const id = headerIdOf(webhook.id);
   const url = checkedUrl(webhook.url);
@@ -67,7 +85,7 @@ export function signedRequest(webhook: Webhook): SignedRequest {
   headers.set('webhook-timestamp', timestamp);
   headers.set('webhook-signature', keys.map(key => `v1,${sign(key)}`).join(' '));
 
-  return { url, headers, timeoutMs, redact };
+  return { url, headers, body: webhook.body, timeoutMs, redact };
 }
 
 /** A `Buffer` passes, because it is signed as the text that is sent. */

@@ -239,7 +239,7 @@ export const layers: readonly Layer[] = [
     ],
   ),
   folder('transports/bullmq', ['core'], ['type bullmq']),
-  folder('transports/webhook', ['core'], ['node:crypto']),
+  folder('transports/webhook', ['core'], ['node:crypto', 'node:dns', 'node:http', 'node:https', 'node:net']),
 
   // The composition root and the public API.
   file('jobs-options.ts', ['core', 'unit-of-work'], ['type @mikro-orm/core']),

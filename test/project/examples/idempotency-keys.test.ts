@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import * as library from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
-import { sendWebhook } from '../../../src/transports/webhook/index.ts';
+import { sendWebhook, type Webhook } from '../../../src/transports/webhook/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { chargeCard, mailer, open, Order, Payment, sendReceipt, type Opened } from '../docs/support/shop.ts';
 
@@ -76,7 +76,10 @@ test('docs/webhooks.md sends a different id for each tenant that has the same jo
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     secret: 'whsec_c2VjcmV0IGtleQ==',
   };
-  const scope = { sendWebhook, receiverOf: async () => receiver };
+  const scope = {
+    sendWebhook: (webhook: Webhook) => sendWebhook({ ...webhook, allowPrivate: true }),
+    receiverOf: async () => receiver,
+  };
   const { definition, drain } = await load('webhooks', ['sendWebhook('], 'deliverWebhook', scope);
   await submitInEachScope(definition, { customer: 'ann' });
 

@@ -143,6 +143,7 @@ async function post({ library, receiver }: App, message: OutgoingMessage, signal
       id: message.id,
       body: message.document,
       signal,
+      allowPrivate: true,
     });
     return undefined;
   } catch (error) {
