@@ -5,9 +5,11 @@ import {
   cancelRow,
   cancelRows,
   isCancellation,
+  isCompensated,
   type CancelJobOptions,
   type Compensation,
 } from '../../core/job/cancel-job.ts';
+import { isFinished } from '../../core/job/states.ts';
 import { storedFailureOf } from '../../core/job/stored-fields.ts';
 import {
   cancelJobLookup,
@@ -17,6 +19,7 @@ import {
 } from '../../core/rules/executor-metadata.ts';
 import {
   endedLastAttempts,
+  errorsAfterCatch,
   readColumns,
   revisions,
   stepValues,
@@ -38,7 +41,8 @@ const warned = new WeakSet<object>();
 
 /**
  * Finds the cancel jobs (`onCancel`) of jobs that have begun. A workflow stores the option with its steps. One whose last
- * attempt predates the option follows the active executors, as all do for a role that can't read steps.
+ * attempt predates the option follows the active executors, as all do for a role that can't read steps. A failed workflow
+ * that has been undone already gets none.
  */
 export async function declaredCancelJobs(
   deps: LoggingDeps,
@@ -48,18 +52,39 @@ export async function declaredCancelJobs(
   const values = await readCancelRows(deps, run, jobs, cancelRows.declared);
   const stored = jobs.map(job => storedCancelJob(values?.get(job)));
 
-  const executors = stored.includes(null) ? await metadataOfActiveExecutors(deps, run) : [];
+  const failed = jobs.filter(({ state }) => isFinished(state));
+  const executors = stored.includes(null) || failed.length > 0 ? await metadataOfActiveExecutors(deps, run) : [];
   const lookup = cancelJobLookup(executors);
   if (values === null) {
     await warnIfUnhandled(deps, run, jobs, executors);
   }
 
-  return new Map(
+  const declared = new Map(
     jobs.flatMap((job, index) => {
       const options = stored[index] ?? lookup(job);
       return options === null ? [] : [[job, options] as const];
     }),
   );
+
+  const withdrawn = failed.filter(job => declared.has(job));
+  const errors = await readErrorsAfterCatch(deps, run, withdrawn);
+  for (const job of withdrawn) {
+    // Version 1.6 didn't store `isFailureJob`.
+    const isFailureJob = declared.get(job)!.isFailureJob ?? lookup(job)?.isFailureJob;
+    const errorAfterCatch = errors.get(job);
+    if (isCompensated({ reason: job.failure_reason, isFailureJob, errorAfterCatch })) declared.delete(job);
+  }
+  return declared;
+}
+
+async function readErrorsAfterCatch({ session: { tables }, dialect }: Deps, run: Run, jobs: readonly RecordRow[]) {
+  const columns = [...readColumns.step, ...readColumns.failedStep];
+  if (jobs.length === 0 || !(await dialect.hasTable(run, tables.step, 'select', columns))) {
+    return new Map<RecordRow, string>();
+  }
+
+  const read = errorsAfterCatch(tables, jobs);
+  return valuesByJob(jobs, (await run.readCommitted?.(read)) ?? (await run(read)));
 }
 
 async function metadataOfActiveExecutors({ session: { tables }, dialect }: Deps, run: Run): Promise<unknown[]> {

@@ -18,7 +18,7 @@ import type { JobsEvent } from '../../core/events/events.ts';
 import { timeLimited } from '../../core/internal-api/keys.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { activeStates, finishedStates, holdingStates, type FinishedState } from '../../core/job/states.ts';
+import { activeStates, cancellableStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
@@ -232,8 +232,9 @@ function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Cha
 }
 
 /**
- * Cancels matching jobs that haven't finished and have no cancel request yet. Cancel jobs (`onCancel`) inherit their
- * original's subject and metadata, so a repeated call would cancel the compensation. Only `names` or `ids` select them.
+ * Cancels matching jobs that have no cancel request yet. Dead letters need `states`, `subject` or `ids`, so that emptying
+ * a queue keeps them. Cancel jobs (`onCancel`) inherit their original's subject and metadata, so a repeated call would
+ * cancel the compensation. Only `names` or `ids` select them.
  */
 export async function cancelAll(
   { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
@@ -243,10 +244,11 @@ export async function cancelAll(
   const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
   const getActor = bulkActor(jobs, 'cancel', () => filter, options);
   const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
-  const active = { ...filter, states: filter.states?.filter(state => holdingStates.includes(state)) ?? activeStates };
+  const asked = filter.states ?? ((filter.subject ?? filter.ids) === undefined ? activeStates : cancellableStates);
+  const states = asked.filter(state => cancellableStates.includes(state));
   const isNamed = filter.names !== undefined || filter.ids !== undefined;
 
-  return bulk(jobs, active, bulkOptions, cancel, {
+  return bulk(jobs, { ...filter, states }, bulkOptions, cancel, {
     changeableAmong: async page => {
       const spared = new Set(isNamed ? [] : (await jobs.cancelJobsAmong(page)).map(keyText));
       return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));

@@ -1,9 +1,10 @@
 import { callingAttempt } from '../../core/job/calling-attempt.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
+import type { StoreCancelAnswer } from '../../core/contracts/operator-actions.ts';
 import { emitCancelled } from '../../core/events/event-stream.ts';
 import { checkedReason, checkedText } from '../../core/job/option-checks.ts';
-import { activeStates } from '../../core/job/states.ts';
+import { cancellableStates } from '../../core/job/states.ts';
 import { doneBy, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { checkedFilter } from './job-filter.ts';
@@ -18,10 +19,12 @@ export interface CancelBySubjectOptions extends ActorOption {
 
 /** The result of `cancelBySubject()`. */
 export interface CancelBySubjectResult {
-  /** How many queued or awaiting jobs the call has cancelled. */
+  /** How many jobs the call has kept from starting. */
   readonly cancelled: number;
   /** How many jobs are running and are asked to stop, by this call or an earlier one. */
   readonly requested: number;
+  /** How many failed or interrupted jobs the call has cancelled. Their work may have been done. */
+  readonly withdrawn: number;
 }
 
 /** Bounds the rows that one transaction locks. */
@@ -34,7 +37,7 @@ export async function cancelBySubject(
   options: CancelBySubjectOptions,
 ): Promise<CancelBySubjectResult> {
   const { names, reason, actor } = checkKnown(options, ['names', 'reason', 'actor']);
-  const filter = { scope, subject: checkedText('subject', subject), names, states: activeStates };
+  const filter = { scope, subject: checkedText('subject', subject), names, states: cancellableStates };
   const how = { reason: checkedReason(reason), ...doneBy({ actor }), onlyIf: checkedFilter(filter) };
   // A cancel request for the calling job would stop it, and roll back its transaction with the other cancellations.
   const caller = callingAttempt.get();
@@ -42,7 +45,7 @@ export async function cancelBySubject(
 
   const ids = await jobs.idsOfSubject(filter, maxJobs + 1);
   if (ids.length > maxJobs) {
-    throw new InvalidOptionError('subject', 'have at most 1,000 unfinished jobs', subject, {
+    throw new InvalidOptionError('subject', 'have at most 1,000 jobs to cancel', subject, {
       advice: "Nothing was cancelled. Use `cancelAll({ subject }, { limit: 'all' })` outside a transaction.",
     });
   }
@@ -51,8 +54,6 @@ export async function cancelBySubject(
   const answers = await jobs.cancelAtomically(keys, how);
   keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
 
-  return Object.freeze({
-    cancelled: answers.filter(answer => answer === 'cancelled').length,
-    requested: answers.filter(answer => answer === 'requested').length,
-  });
+  const count = (answer: StoreCancelAnswer) => answers.filter(each => each === answer).length;
+  return Object.freeze({ cancelled: count('cancelled'), requested: count('requested'), withdrawn: count('withdrawn') });
 }

@@ -1,5 +1,4 @@
 import { assert } from '../assert.ts';
-import { finishedStates } from '../../core/job/states.ts';
 import {
   aJobIn,
   assertHas,
@@ -12,7 +11,7 @@ import {
   stateOf,
   submitted,
 } from '../arrange.ts';
-import { aClaim, keyOf, rescheduled, succeeded } from '../builders.ts';
+import { aClaim, failed, keyOf, rescheduled, succeeded } from '../builders.ts';
 import { fact, group, type FactContext } from '../fact.ts';
 
 /** The kinds of waiting jobs, for which a cancel takes effect immediately. */
@@ -78,23 +77,33 @@ export const cancelling = group('Cancelling', [
     }),
   ),
 
-  finishedStates
-    .filter(state => state !== 'cancelled' && state !== 'interrupted')
-    .map(state =>
-      fact(`a job that is ${state} is not cancelled`, async on => {
-        const key = await aJobIn(on, state);
+  fact('a job that is succeeded is not cancelled', async on => {
+    const key = await aJobIn(on, 'succeeded');
 
-        assert.equal(await assertUnchanged(on, key, () => on.store.cancel(key, { actor: 'ann' })), 'finished');
-      }),
-    ),
+    assert.equal(await assertUnchanged(on, key, () => on.store.cancel(key, { actor: 'ann' })), 'finished');
+  }),
 
-  fact('an interrupted job is withdrawn, and keeps its reason', async on => {
-    const key = await aJobIn(on, 'interrupted');
+  (['failed', 'interrupted'] as const).map(state =>
+    fact(`a job that is ${state} is withdrawn, and keeps its reason and its error`, async on => {
+      const key = await aJobIn(on, state);
+      const { failureReason, lastError } = await jobOf(on, key);
 
-    assert.equal(await on.store.cancel(key, {}), 'withdrawn');
+      assert.equal(await on.store.cancel(key, {}), 'withdrawn');
 
-    assertHas(await jobOf(on, key), { state: 'cancelled', failureReason: 'shutdown' });
-    assert.equal(await assertUnchanged(on, key, () => on.store.cancel(key, {})), 'finished');
+      assertHas(await jobOf(on, key), { state: 'cancelled', failureReason, lastError });
+      assert.equal(await assertUnchanged(on, key, () => on.store.cancel(key, {})), 'finished');
+    }),
+  ),
+
+  fact("a child that is cancelled after its parent has failed doesn't return with that parent", async on => {
+    const parent = await submitted(on);
+    const child = keyOf(await submitted(on, { after: [parent] }));
+    await settled(on, failed(await startOf(on, parent)));
+
+    assert.equal(await on.store.cancel(child, { reason: 'withdrawn' }), 'cancelled');
+
+    assertHas(await jobOf(on, child), { failureReason: 'cancel_requested', cancelReason: 'withdrawn' });
+    await assertUnchanged(on, child, () => on.store.returnFamily(keyOf(parent), { budget: 'fresh' }));
   }),
 
   fact('an unknown job is not found by a cancel', async ({ store }) => {

@@ -8,11 +8,12 @@ import type { JobFilter } from './job-queries.ts';
 
 /**
  * The result of `cancel()`. `cancelled`: the job won't start, or was already cancelled. `requested`: it is running, and
- * its handler is asked to stop. `finished`: its work may have been done. An interrupted job is cancelled all the same.
+ * its handler is asked to stop. `finished`: its work may have been done. A failed or interrupted job is
+ * cancelled all the same, so that no bulk retry runs it.
  */
 export type CancelAnswer = 'cancelled' | 'requested' | 'finished' | 'not_found';
 
-/** `withdrawn`: this call has cancelled an interrupted job. */
+/** `withdrawn`: this call has cancelled a failed or interrupted job. */
 export type StoreCancelAnswer = CancelAnswer | 'withdrawn';
 
 /**

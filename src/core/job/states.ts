@@ -7,6 +7,8 @@ export type JobState = (typeof jobStates)[number];
 export const activeStates = ['awaiting', 'queued', 'running'] as const satisfies readonly JobState[];
 /** The states in which a job keeps the later jobs of an ordered limit key waiting. */
 export const holdingStates: readonly JobState[] = [...activeStates, 'interrupted'];
+/** The states in which a cancel can change a job. A `cancelled` one changes only if it was cancelled with its parent. */
+export const cancellableStates: readonly JobState[] = jobStates.filter(state => state !== 'succeeded');
 /** The states of finished jobs. `retry` and `resurrect` can run all but succeeded jobs again. */
 export const finishedStates = [
   'succeeded',

@@ -251,7 +251,7 @@ export function cancelsBegunJob(attemptCount: number, { job }: Transition<unknow
 
 /** A failure or cancel job with a new id. The store takes its payload, metadata and trace context from the original. */
 export function failureSubmission(
-  { hasLimit, ...options }: CancelJobOptions,
+  { hasLimit, isFailureJob: _, ...options }: CancelJobOptions,
   { scope, failureLimitKey }: { readonly scope: string; readonly failureLimitKey?: string | null },
   failure: JobFailure,
   now: Micros,

@@ -47,7 +47,7 @@ export interface OperatorAction<Result> {
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
 
-/** Cancels a waiting or interrupted job, or stores a cancel request on a running one. The first request is kept. */
+/** Cancels a job that could still run or be retried, or stores a cancel request on a running one. The first request is kept. */
 export function cancel(
   options: { readonly reason?: string | null } & DoneBy & Conditional,
 ): OperatorAction<StoreCancelAnswer> {
@@ -55,13 +55,18 @@ export function cancel(
     options,
     decide(job, { now }) {
       const request = { cancelRequestedAt: now, cancelReason: options.reason ?? null, ...changedBy(options) };
-      if (job.state === 'interrupted') {
+      if (job.state === 'failed' || job.state === 'interrupted') {
         // It keeps its reason, so that a repeated cancel doesn't claim that the work was prevented.
         return { result: 'withdrawn', job: { ...enter('cancelled', now), ...request } };
       }
+      if (isCancelledByParent(job)) {
+        // With its old reason, a retry of the parent would bring it back.
+        return { result: 'cancelled', job: { ...request, failureReason: 'cancel_requested' } };
+      }
       if (isFinished(job.state)) {
-        const wasPrevented = job.failureReason === 'cancel_requested' || job.failureReason === 'cancelled_by_parent';
-        return { result: job.state === 'cancelled' && wasPrevented ? 'cancelled' : 'finished' };
+        // A bulk call must not count a job that another call has cancelled.
+        const isRepeated = job.failureReason === 'cancel_requested' && options.onlyIf === undefined;
+        return { result: job.state === 'cancelled' && isRepeated ? 'cancelled' : 'finished' };
       }
       if (job.state === 'running') {
         return { result: 'requested', ...(job.cancelRequestedAt === null && { job: request }) };

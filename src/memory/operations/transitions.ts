@@ -11,6 +11,7 @@ import {
   cancellationOf,
   cancelRow,
   cancelRows,
+  isCompensated,
   type CancelJobOptions,
   type Compensation,
 } from '../../core/job/cancel-job.ts';
@@ -274,13 +275,23 @@ function withFailureJob<Result>(
 
 /**
  * Returns the `onCancel` job that the workflow has stored with its steps. A workflow that last ran before its
- * definition had `onCancel` has stored none, so it gets the one that the active executors declare.
+ * definition had `onCancel` has stored none, so it gets the one that the active executors declare. A failed workflow
+ * that has been undone already gets none.
  */
 function declaredCancelJob({ steps, executors }: MemoryDatabase, job: StoredJob): CancelJobOptions | null {
   const active = executors.all().filter(({ state }) => state === 'active');
   const stored = storedCancelJob(steps.get(job, cancelRows.declared)?.value);
+  const options = stored ?? cancelJobLookup(active.map(({ metadata }) => metadata))(job);
+  if (options === null || !isFinished(job.state)) {
+    return options;
+  }
 
-  return stored ?? cancelJobLookup(active.map(({ metadata }) => metadata))(job);
+  const failures = steps.of(job).filter(({ isFailure }) => isFailure);
+  const hasCaught = failures.length > 0 && failures.every(({ state }) => state === 'done');
+  const errorAfterCatch = hasCaught ? (job.lastError ?? undefined) : undefined;
+  return isCompensated({ reason: job.failureReason, isFailureJob: options.isFailureJob, errorAfterCatch })
+    ? null
+    : options;
 }
 
 function insertFailureJob(

@@ -59,7 +59,8 @@ function fromMatching(t: Tables, filter: JobFilter, search: SearchStatements): S
 export function readIdsOfSubject(t: Tables, filter: SubjectFilter, dialect: SqlDialect, limit: number, lock: Raw) {
   const range = ofSubject(filter, filter.subject);
   const noFailureJobs = filter.names === undefined ? sql`and failure is null` : sql``;
-  const where = sql`${range.where} ${conditionOf(t, filter, dialect)} ${noFailureJobs}`;
+  const mayReturn = sql`and (state <> 'cancelled' or failure_reason = 'cancelled_by_parent')`;
+  const where = sql`${range.where} ${conditionOf(t, filter, dialect)} ${noFailureJobs} ${mayReturn}`;
 
   return sql`select ${columnsOf('job', ['id'])} ${fromRange(t, { ...range, where })} limit ${t.syntax.limit(limit)} ${lock}`;
 }
