@@ -64,11 +64,11 @@ async function runSome(jobs, submit) {
 
 async function leaveSome(jobs, submit) {
   const control = jobs.scope(shop);
-  await submit(work, 'queued', { priority: -1, uniqueKey: 'order-2/ü', timeout: '90s', retry: false });
+  await submit(work, 'queued', { priority: -1, dedupe: { key: 'order-2/ü' }, timeout: '90s', retry: false });
   await submit(work, 'paused', { queue: 'reports' });
   await submit(signalled, 'scheduled', { notBefore: new Date('2026-12-25T08:30:00.123Z') });
   await control.signal(signalled, 'scheduled', 'decision', { by: 'desk@zürich' });
-  await submit(work, 'cancelled', { uniqueKey: 'order-3' });
+  await submit(work, 'cancelled', { dedupe: { key: 'order-3' } });
   await control.cancel('cancelled', { reason: 'no longer wanted – “sorry”', actor: 'desk@zürich' });
   const repaired = careful.create({ text: 'repaired ✔' }, { id: 'repaired', scope: shop });
   await control.resurrect('repaired', { repaired, priority: 7, queue: 'repairs', actor: 'desk@zürich' });

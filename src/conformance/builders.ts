@@ -5,7 +5,7 @@ import type { JobKey } from '../core/basics/job-key.ts';
 import type { Firing, RecurringUpsert } from '../core/contracts/recurring-store.ts';
 import type { ClaimRequest, ExecutorRegistration, ProgressReport } from '../core/contracts/job-store.ts';
 import type { OnInterrupt } from '../core/job/states.ts';
-import type { Submission, SubmissionOptions } from '../core/job/submission.ts';
+import { withField, type Submission, type SubmissionOptions } from '../core/job/submission.ts';
 import type { Micros } from '../core/basics/clock.ts';
 import { storedOptionsOf } from '../core/job/stored-options.ts';
 
@@ -27,15 +27,19 @@ export type SubmissionGiven = SubmissionOptions & {
   readonly json?: string;
   readonly id?: string;
   readonly notBefore?: Date;
+  /** The key that a release before 2.0 has stored, and that a copy of its job keeps. */
+  readonly uniqueKey?: string;
 };
 
 /** Builds a submission. By default it is a `mail.send` job in the queue `default`, with a unique id. */
 export function aSubmission(given: SubmissionGiven = {}): Submission {
-  const { definition = sendMail, payload = {}, json, id = freshId('job'), ...options } = given;
+  const { definition = sendMail, payload = {}, json, id = freshId('job'), uniqueKey = null, ...options } = given;
+  const submission =
+    json === undefined
+      ? definition.create(payload, { id, ...options })
+      : definition.createFromJson(json, { id, ...options });
 
-  return json === undefined
-    ? definition.create(payload, { id, ...options })
-    : definition.createFromJson(json, { id, ...options });
+  return uniqueKey === null ? submission : withField(submission, 'uniqueKey', uniqueKey);
 }
 
 /** Builds `count` submissions, each with a unique id. */

@@ -27,7 +27,6 @@ import { queueControlOf, type QueueControl } from '../admin/queue-control.ts';
 import type { WithStores } from '../admin/with-stores.ts';
 import type { RecurringControl } from '../admin/recurring.ts';
 import { enqueueWithSuccessors } from '../core/job/successors.ts';
-import { SharedKeyWarning } from '../core/rules/insert-rules.ts';
 import { createdOf, type StageResult } from '../core/job/snapshot.ts';
 import { testBench, type TestBench } from '../core/contracts/test-bench.ts';
 import { Executor } from '../executor/executor.ts';
@@ -107,7 +106,6 @@ export class MemoryJobs extends WithoutScope {
   readonly #accepted: (value: unknown) => Submission;
   readonly #withStores: WithStores;
   readonly #jobs: MemoryAdminStore;
-  readonly #sharedKeys: SharedKeyWarning;
   readonly #tracing: Tracing;
   readonly #executorHost: RunningHost<undefined>;
 
@@ -130,7 +128,6 @@ export class MemoryJobs extends WithoutScope {
     this[testBench] = new MemoryTestBench(database, stores, environment, { clock, logger, stage });
     this.store = jobs;
     this.#jobs = jobs;
-    this.#sharedKeys = new SharedKeyWarning(logger);
     this.#withStores = async (_, work) => work({ jobs, queues, limits, recurring, events, logger });
     this.queues = queueControlOf(this.#withStores);
     this.limits = limitControlOf(this.#withStores, clock);
@@ -162,13 +159,10 @@ export class MemoryJobs extends WithoutScope {
   async submit(...given: readonly unknown[]): Promise<StageResult | StageResult[]> {
     return oneOrSeveral(given, this.#accepted, async submissions => {
       const emit = (inserted: readonly StageResult[]) => emitStaged(this.#executorHost.events, createdOf(inserted));
-      return this.#sharedKeys.check(
-        submissions,
-        await enqueueWithSuccessors(
-          this.#tracing.applied(submissions),
-          each => this.#jobs.submit(each, emit),
-          key => this.#jobs.listByKey(key),
-        ),
+      return enqueueWithSuccessors(
+        this.#tracing.applied(submissions),
+        each => this.#jobs.submit(each, emit),
+        key => this.#jobs.listByKey(key),
       );
     });
   }
@@ -187,13 +181,10 @@ export class MemoryJobs extends WithoutScope {
     if (level === undefined) return this.submit(...(given as [Submission]));
 
     return oneOrSeveral(given, this.#accepted, async submissions =>
-      this.#sharedKeys.check(
-        submissions,
-        await enqueueWithSuccessors(
-          this.#tracing.applied(submissions),
-          each => this.#jobs.stage(level, each, inserted => emitStaged(this.#executorHost.events, inserted)),
-          key => this.#jobs.listByKeyIn(level, key),
-        ),
+      enqueueWithSuccessors(
+        this.#tracing.applied(submissions),
+        each => this.#jobs.stage(level, each, inserted => emitStaged(this.#executorHost.events, inserted)),
+        key => this.#jobs.listByKeyIn(level, key),
       ),
     );
   }

@@ -13,14 +13,14 @@ function defineShared(on: { readonly jobs: Jobs | MemoryJobs; readonly clock: Ma
   const details = (id: string) => on.jobs.get(id, { payload: true });
 
   test.each([1, 50])('a delayed job moves to hour %d with its lifetime, and keeps its identity and key', async to => {
-    const job = remind.create(null, { id: 'a', notBefore: at(5), uniqueKey: 'k' });
+    const job = remind.create(null, { id: 'a', notBefore: at(5), dedupe: { key: 'k' } });
     await on.jobs.submit(job);
 
     expect(await on.jobs.reschedule('a', at(to))).toBe('rescheduled');
 
     expect(await details('a')).toMatchObject({ nextRunAt: at(to), retryUntil: at(to + 10), notBefore: at(5) });
     expect(await on.jobs.submit(job)).toMatchObject({ created: false, job: { nextRunAt: at(to) } });
-    expect(await on.jobs.submit(remind.create(null, { uniqueKey: 'k' }))).toMatchObject({ job: { id: 'a' } });
+    expect(await on.jobs.submit(remind.create(null, { dedupe: { key: 'k' } }))).toMatchObject({ job: { id: 'a' } });
   });
 
   test('a job starts at its new time, and not before', async () => {

@@ -170,7 +170,6 @@ function defineShared(on: { readonly jobs: Jobs; readonly clock: ManualClock }):
   });
 
   test.each([
-    { uniqueKey: 'k' },
     { dedupe: { key: 'k' } },
     { dedupe: { key: 'k', while: 'waiting' as const } },
     { dedupe: { key: 'k', replace: true } },

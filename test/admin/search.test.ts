@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { withField } from '../../src/core/job/submission.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
 import type { JobFilter, JobOrder } from '../../src/core/contracts/job-queries.ts';
@@ -38,7 +39,9 @@ async function arrange(jobs: Jobs | MemoryJobs, clock: ManualClock): Promise<voi
       { id: '77:receipt', metadata: { orderId: '77' }, notBefore: new Date('2030-01-01T01:00Z') },
     ),
   );
-  await add(charge.create({}, { id: '7:charge', scope: 'acme', metadata: { orderId: '7' }, uniqueKey: 'card_1' }));
+  await add(
+    withField(charge.create({}, { id: '7:charge', scope: 'acme', metadata: { orderId: '7' } }), 'uniqueKey', 'card_1'),
+  );
   await add(receipt.create({}, { id: '7:receipt', scope: 'acme', notBefore: new Date('2030-01-01T00:30Z') }));
   await add(charge.create({}, { id: 'late', priority: 5 }));
   await fail('late', 'Error: ECONNREFUSED 10.0.0.7');

@@ -61,7 +61,7 @@ describe('a submission', () => {
       name: 'mail.send', queue: 'mail', priority: 5, maxAttempts: 3, onInterrupt: 'requeue', timeout: '30s', retry: { lifetime: '1d' },
     }); // prettier-ignore
     const said = {
-      scope: 'acme', id: 'order-1', queue: 'bulk', priority: -1, maxAttempts: 1, uniqueKey: 'order', metadata: { by: 'ann' }, notBefore: new Date(1),
+      scope: 'acme', id: 'order-1', queue: 'bulk', priority: -1, maxAttempts: 1, metadata: { by: 'ann' }, notBefore: new Date(1),
     }; // prettier-ignore
 
     expect(
@@ -79,7 +79,7 @@ describe('a submission', () => {
 
   test('treats an undefined option as omitted', () => {
     const options: Options = {
-      scope: undefined, queue: undefined, priority: undefined, maxAttempts: undefined, retry: undefined, timeout: undefined, onInterrupt: undefined, uniqueKey: undefined, metadata: undefined, id: undefined, notBefore: undefined, delay: undefined,
+      queue: undefined, priority: undefined, maxAttempts: undefined, retry: undefined, timeout: undefined, onInterrupt: undefined, metadata: undefined, id: undefined, notBefore: undefined, delay: undefined,
     }; // prettier-ignore
     const id = expect.any(String) as unknown;
 
@@ -125,7 +125,6 @@ describe('limits', () => {
     ['a scope in any script', { scope: '租户 🏭' }],
     ['a queue of 255 characters', { queue: text(255) }],
     ['a queue called __proto__', { queue: '__proto__' }],
-    ['a unique key of 255 characters', { uniqueKey: text(255) }],
     ['the lowest priority', { priority: -2_147_483_647 }],
     ['the highest priority', { priority: 2_147_483_647 }],
     ['one attempt', { maxAttempts: 1 }],
@@ -166,10 +165,6 @@ describe('limits', () => {
     ['a queue of 256 characters', 'queue', { queue: text(256) }],
     ['a queue with a lone surrogate', 'queue', { queue: 'a\udfed' }],
     ['a queue of null', 'queue', { queue: null }],
-    ['an empty unique key', 'uniqueKey', { uniqueKey: '' }],
-    ['a unique key of 256 characters', 'uniqueKey', { uniqueKey: text(256) }],
-    ['a unique key with NUL', 'uniqueKey', { uniqueKey: 'a\u0000' }],
-    ['a unique key of null', 'uniqueKey', { uniqueKey: null }],
     ['a priority below 32 bits', 'priority', { priority: -2_147_483_648 }],
     ['a priority beyond 32 bits', 'priority', { priority: 2_147_483_648 }],
     ['half a priority', 'priority', { priority: 0.5 }],
@@ -252,7 +247,8 @@ describe('limits', () => {
     [{ retry: { delay: 5 } }, 'retry.delay', 'Unknown option `retry.delay`. Use `retry.base`.'],
     [{ maxAttempt: 5 }, 'maxAttempt', 'Unknown option `maxAttempt`. Did you mean `maxAttempts`?'],
     [{ queues: ['a'] }, 'queues', 'Unknown option `queues`. Did you mean `queue`?'],
-    [{ uniquekey: 'a' }, 'uniquekey', 'Unknown option `uniquekey`. Did you mean `uniqueKey`?'],
+    [{ notbefore: 'a' }, 'notbefore', 'Unknown option `notbefore`. Did you mean `notBefore`?'],
+    [{ uniqueKey: 'a' }, 'uniqueKey', 'Unknown option `uniqueKey`. Use `dedupe: { key }`. To keep the jobs of several definitions from overlapping, give them one `limit.key`.'],
     [{ retry: { jitetr: 0 } }, 'retry.jitetr', 'Unknown option `retry.jitetr`. Did you mean `retry.jitter`?'],
     [{ retry: { jobId: 'a' } }, 'retry.jobId', 'Unknown option `retry.jobId`. Valid options: `base`, `factor`, `cap`, `jitter`, `lifetime`, `timeouts`.'],
   ])('the message names the fix: %#', (options, field, message) => {

@@ -241,13 +241,13 @@ forEachDriver(driver => {
     });
 
     test('of a waiting job is edited, and it and its child keep their unique keys', async () => {
-      const job = charge.createFromJson(payload, { id: 'order-1', uniqueKey: 'charge' });
+      const job = charge.createFromJson(payload, { id: 'order-1', dedupe: { key: 'charge' } });
       await on.jobs.submit([job, aSubmission({ after: [job], uniqueKey: 'receipt' })]);
 
       expect(await send({ action: 'repair', priority: '5' })).toContain('ann edited it');
 
       await on.jobs.submit([
-        charge.createFromJson(payload, { uniqueKey: 'charge' }),
+        charge.createFromJson(payload, { dedupe: { key: 'charge' } }),
         aSubmission({ uniqueKey: 'receipt' }),
       ]);
       expect((await on.jobs.admin.counts()).total).toBe(2);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { withField } from '../../src/core/job/submission.ts';
 import { shortened } from '../../src/core/basics/text.ts';
 import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
 import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
@@ -168,7 +169,9 @@ describe('of a job', () => {
   });
 
   test("the password is masked in a job's other fields, and in its audit entries", async () => {
-    await on.jobs.submit(sync.create({ url }, { id: 'a', subject: url, uniqueKey: url, metadata: { url } }));
+    await on.jobs.submit(
+      withField(sync.create({ url }, { id: 'a', subject: url, metadata: { url } }), 'uniqueKey', url),
+    );
     await on.jobs.cancel('a', { actor: 'ann', reason: url });
     await failJob(on, sync.create({ url }, { id: 'b', dedupe: { key: url } }));
     await on.jobs.markSucceeded('b', { actor: 'ann', resultRef: url });
@@ -185,7 +188,7 @@ describe('of a job', () => {
   });
 
   test('a script still reads the subject, keys and metadata as stored', async () => {
-    const fields = { subject: 'password-reset:42', uniqueKey: 'token:42', metadata: { cardId: '42', url } };
+    const fields = { subject: 'password-reset:42', dedupe: { key: 'token:42' }, metadata: { cardId: '42', url } };
     await on.jobs.submit(sync.create({ url }, fields));
 
     expect(JSON.parse((await new Operator(on).types('list', '--json')).out)).toMatchObject({ jobs: [fields] });

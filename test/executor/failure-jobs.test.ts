@@ -99,7 +99,7 @@ function onEveryStore(open: () => Promise<{ jobs: MemoryJobs; em?: undefined }>)
     expect(await drain(definition, () => Promise.reject(error))).toMatchObject({ failed: 1, succeeded: 1 });
 
     const message = expect.stringMatching(/Error: no data$/);
-    expect(failures()).toEqual([{ id: 'a', name: 'report', state: 'failed', reason, message }]);
+    expect(failures()).toEqual([{ id: 'a', idempotencyKey: ':a', name: 'report', state: 'failed', reason, message }]);
   });
 
   test('a job with an invalid payload gets a failure job with that payload', async () => {
@@ -117,12 +117,14 @@ function onEveryStore(open: () => Promise<{ jobs: MemoryJobs; em?: undefined }>)
     const trace = { traceParent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`, traceState: 'a=b' };
     const copied = { scope: "o'neill?", metadata: { userId: '7' }, trace };
     const payload = '{"n": 9007199254740993}';
-    await jobs.submit(definition.create(1, { ...copied, id: 'a', uniqueKey: 'k', timeout: '1h' }));
+    await jobs.submit(definition.create(1, { ...copied, id: 'a', dedupe: { key: 'k' }, timeout: '1h' }));
     await jobs.scope(copied.scope).repair('a', { repaired: definition.createFromJson(payload) });
 
     await kit.drain({ handlers: [jobs.handler(definition, refuse), recorder(alert)] });
 
-    const [{ id, failure }] = handled as [Job];
+    const [{ id, failure: given }] = handled as [Job];
+    const { idempotencyKey, ...failure } = given!;
+    expect(idempotencyKey).toBe(`${copied.scope}:a`);
     expect(handled).toMatchObject([{ ...copied, payloadText: payload }]);
     expect(id).toMatch(/^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/);
     expect(await jobs.scope(copied.scope).get(id, { payload: true })).toMatchObject({
@@ -207,8 +209,8 @@ function onEveryStore(open: () => Promise<{ jobs: MemoryJobs; em?: undefined }>)
 
     const interrupted = { name: 'report', state: 'interrupted', reason: 'lease_lapsed', message: null };
     expect(failures().sort((a, b) => a!.id.localeCompare(b!.id))).toEqual([
-      { id: 'held', ...interrupted },
-      { id: 'spent', ...interrupted },
+      { id: 'held', idempotencyKey: ':held', ...interrupted },
+      { id: 'spent', idempotencyKey: ':spent', ...interrupted },
     ]);
   });
 

@@ -21,12 +21,12 @@ function callsOf(client: number, round: string): Submission[][] {
     [aJob()],
     [aJob(name('id'))],
     [aJob(name('id'))],
-    [aJob(undefined, { uniqueKey: name('key') })],
-    [aJob(undefined, { uniqueKey: name('key') })],
+    [aJob(undefined, { dedupe: { key: name('key') } })],
+    [aJob(undefined, { dedupe: { key: name('key') } })],
     [aJob(name('merged'), { dedupe: { key: name('dedupe') } })],
     [aJob(name('child'), after('id', 'late'))],
     [limited.create(name('limit'), { scope: 'shop' }), ordered.create(name('order'), { scope: 'shop' })],
-    [aJob(name('z'), { uniqueKey: name('z') }), aJob(name('a'), after('z')), aJob()],
+    [aJob(name('z'), { dedupe: { key: name('z') } }), aJob(name('a'), after('z')), aJob()],
     [aJob(), aJob()],
   ];
 }
@@ -52,7 +52,7 @@ forEachServer(server => {
     async isolationLevel => {
       const prefix = randomUUID();
       const keyed = (client: number) => [
-        aJob(undefined, { uniqueKey: `${prefix}-${client}` }),
+        aJob(undefined, { dedupe: { key: `${prefix}-${client}` } }),
         aJob(undefined, { dedupe: { key: `${prefix}-${client}` } }),
       ];
       await on.jobs.submit(aJob());

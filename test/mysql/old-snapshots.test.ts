@@ -28,14 +28,17 @@ forEachServer(server => {
   describe('stage() in an old snapshot', () => {
     test.each([
       ['an id', [aJob('a')], ['a identity']],
-      ['a unique key', [aJob('x', { uniqueKey: 'k' })], ['b uniqueKey']],
+      ['a unique key', [aJob('x', { dedupe: { key: 'k' } })], ['b uniqueKey']],
       [
         'both in a batch',
-        [aJob('n'), aJob('x', { uniqueKey: 'k' }), aJob('a')],
+        [aJob('n'), aJob('x', { dedupe: { key: 'k' } }), aJob('a')],
         ['n none', 'b uniqueKey', 'a identity'],
       ],
     ])('returns the job that was committed since with %s', async (_, submissions, expected) => {
-      const results = await stageAfter(() => on.jobs.submit([aJob('a'), aJob('b', { uniqueKey: 'k' })]), submissions);
+      const results = await stageAfter(
+        () => on.jobs.submit([aJob('a'), aJob('b', { dedupe: { key: 'k' } })]),
+        submissions,
+      );
 
       expect(results.map(brief)).toEqual(expected);
       expect(await Promise.all(results.map(({ job }) => shop().get(job.id)))).toEqual(results.map(({ job }) => job));
@@ -53,9 +56,12 @@ forEachServer(server => {
     });
 
     test('creates the job if the holder of its unique key has finished since', async () => {
-      const holder = await aRunningJob(on, { scope, id: 'old', uniqueKey: 'k' });
+      const holder = await aRunningJob(on, { scope, id: 'old', dedupe: { key: 'k' } });
 
-      const results = await stageAfter(() => on.store.settle([succeeded(holder)]), [aJob('new', { uniqueKey: 'k' })]);
+      const results = await stageAfter(
+        () => on.store.settle([succeeded(holder)]),
+        [aJob('new', { dedupe: { key: 'k' } })],
+      );
 
       expect(results.map(brief)).toEqual(['new none']);
     });
@@ -147,12 +153,12 @@ forEachServer(server => {
 
   describe('a running job', () => {
     test.each([
-      ['its id', IsolationLevel.REPEATABLE_READ, aJob('a', { uniqueKey: 'k' })],
-      ['its unique key', IsolationLevel.READ_COMMITTED, aJob('b', { uniqueKey: 'k' })],
-      ['its unique key', IsolationLevel.REPEATABLE_READ, aJob('b', { uniqueKey: 'k' })],
+      ['its id', IsolationLevel.REPEATABLE_READ, aJob('a', { dedupe: { key: 'k' } })],
+      ['its unique key', IsolationLevel.READ_COMMITTED, aJob('b', { dedupe: { key: 'k' } })],
+      ['its unique key', IsolationLevel.REPEATABLE_READ, aJob('b', { dedupe: { key: 'k' } })],
       ['a child', IsolationLevel.REPEATABLE_READ, aJob('b', { after: [keyOf('a')] })],
     ])("isn't locked by a submission with %s at %s", async (_, isolationLevel, submission) => {
-      await aRunningJob(on, { scope, id: 'a', uniqueKey: 'k' });
+      await aRunningJob(on, { scope, id: 'a', dedupe: { key: 'k' } });
       const stage = async (em: EntityManager) => {
         await on.jobs.stage(em, submission);
         return isLocked('a');
@@ -166,7 +172,7 @@ forEachServer(server => {
 
   describe('with `innodb_snapshot_isolation`, the default since MariaDB 11.6', () => {
     let strict: TestJobs;
-    const submitBoth = () => on.jobs.submit([aJob('a'), aJob('b', { uniqueKey: 'k' })]);
+    const submitBoth = () => on.jobs.submit([aJob('a'), aJob('b', { dedupe: { key: 'k' } })]);
     beforeAll(async () => {
       strict = await openJobs(on, { pool: { min: 1, max: 1 } });
       await forkOf(strict).execute('set innodb_snapshot_isolation = on');
@@ -174,7 +180,7 @@ forEachServer(server => {
     afterAll(() => closeOrm(strict.orm));
 
     test('the library finds duplicates, parents and jobs that were committed since the snapshot', async () => {
-      const batch = [aJob('a'), aJob('x', { uniqueKey: 'k' }), aJob('child', { after: [keyOf('a')] })];
+      const batch = [aJob('a'), aJob('x', { dedupe: { key: 'k' } }), aJob('child', { after: [keyOf('a')] })];
 
       const results = await afterSnapshot(strict, submitBoth, async em => {
         const staged = await strict.jobs.stage(em, batch);

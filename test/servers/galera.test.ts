@@ -125,7 +125,7 @@ describe.each([
       const applications = await openApplications(nodes);
       const outcomes = [];
       for (const id of ids(20)) {
-        for (const options of [{ id }, { uniqueKey: id }]) {
+        for (const options of [{ id }, { dedupe: { key: id } }]) {
           const stage = ({ orm, jobs }: Applications[number]) =>
             orm.em.fork().transactional(em => jobs.stage(em, plain.create({}, options)));
           outcomes.push(...(await Promise.allSettled(applications.map(stage))));

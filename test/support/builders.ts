@@ -5,7 +5,7 @@ import { defineJob } from '../../src/core/job/define-job.ts';
 import type { AnyDefinition } from '../../src/core/job/definition.ts';
 import type { Store } from '../../src/core/contracts/store.ts';
 import type { ClaimRequest, ExecutorRegistration } from '../../src/core/contracts/job-store.ts';
-import type { Submission, SubmissionOptions } from '../../src/core/job/submission.ts';
+import { withField, type Submission, type SubmissionOptions } from '../../src/core/job/submission.ts';
 import { jobEntities } from '../../src/entities/index.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { createOrm, dbNameOf, dropOrm, openOrm, type CreateOptions, type Driver, type TestOrm } from './orm.ts';
@@ -44,13 +44,16 @@ export type SubmissionGiven = SubmissionOptions & {
   readonly payload?: unknown;
   readonly id?: string;
   readonly notBefore?: Date;
+  /** The key that a release before 2.0 has stored, and that a copy of its job keeps. */
+  readonly uniqueKey?: string;
 };
 
 /** A `mail.send` submission with a random id, unless overridden. */
 export function aSubmission(given: SubmissionGiven = {}): Submission {
-  const { definition = sendMail, payload = {}, id = randomUUID(), ...options } = given;
+  const { definition = sendMail, payload = {}, id = randomUUID(), uniqueKey = null, ...options } = given;
+  const submission = definition.create(payload, { id, ...options });
 
-  return definition.create(payload, { id, ...options });
+  return uniqueKey === null ? submission : withField(submission, 'uniqueKey', uniqueKey);
 }
 
 export function someSubmissions(count: number, given: SubmissionGiven = {}): Submission[] {

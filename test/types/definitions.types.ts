@@ -91,7 +91,7 @@ export function identities(given: string | undefined, instant: Date | null): voi
 
 export function submissionOptions(): void {
   sendInvoice.create(input, {
-    scope: 'acme', queue: 'mail', priority: 5, maxAttempts: 3, timeout: '30s', onInterrupt: 'requeue', uniqueKey: 'x', metadata: { by: 'ann' },
+    scope: 'acme', queue: 'mail', priority: 5, maxAttempts: 3, timeout: '30s', onInterrupt: 'requeue', dedupe: { key: 'x' }, metadata: { by: 'ann' },
     retry: { base: '2s', factor: 2, cap: '10m', jitter: 0.2, lifetime: '1d' },
   }); // prettier-ignore
   sendInvoice.create(input, { retry: false });

@@ -29,5 +29,5 @@ export function types(job: JobOf<typeof byId>): void {
   // @ts-expect-error a result doesn't loosen the check
   defineJob({ name: 'result', schema, result: z.number(), onFailure: withDate });
 
-  expectType<JobFailure | null>()(job.failure);
+  expectType<(JobFailure & { readonly idempotencyKey: string }) | null>()(job.failure);
 }

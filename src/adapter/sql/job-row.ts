@@ -1,5 +1,5 @@
 import { packTraceState } from '../../core/basics/baggage.ts';
-import type { JobKey } from '../../core/basics/job-key.ts';
+import { idempotencyKeyOf, type JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
@@ -199,6 +199,7 @@ export function toSnapshot(row: SnapshotRow | (NewJobRow & Partial<SnapshotRow>)
   const job = {
     scope: row.scope,
     id: row.id,
+    idempotencyKey: idempotencyKeyOf(row),
     name: row.name,
     version: row.version,
     queue: row.queue,

@@ -18,6 +18,11 @@ import type { StepMethodsOf } from './step-methods.ts';
 
 /** The job that a handler receives. `Em` is the type of your EntityManager, `R` that of the result to return. */
 export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
+  /**
+   * The key to send to other systems: the same in every attempt, unique across scopes, and valid in an HTTP header. It is
+   * `${scope}:${id}`, or a SHA-256 hash if the scope has a colon or isn't printable ASCII. Add a suffix for each further call.
+   */
+  readonly idempotencyKey: string;
   /** The output of the definition's schema; without a schema, the parsed JSON. */
   readonly payload: P;
   /** The stored JSON string, byte for byte. */
@@ -37,7 +42,7 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   /** The trace context of the request that created the job; null if there was none. */
   readonly trace: TraceContext | null;
   /** If this job was enqueued by another's `onFailure` or `onCancel`: which job ended, and why. Otherwise null. */
-  readonly failure: JobFailure | null;
+  readonly failure: (JobFailure & { readonly idempotencyKey: string }) | null;
   /**
    * Aborted when the handler should stop: the job was cancelled or timed out, the executor is stopping, or the attempt
    * no longer owns the job. `signal.reason` is an `AttemptAbortedError` whose `why` names the cause.

@@ -73,6 +73,7 @@ const ofJobs: Advice = [
   ['retryDelayMax', "Use `retry`, as in `{ cap: '10m' }`."],
   ['jobId', 'Use `dedupe: { key }` to deduplicate active jobs, or `id` for a request that must run once.'],
   ['deduplication singletonKey', 'Use `dedupe: { key }`.'],
+  ['uniqueKey', 'Use `dedupe: { key }`. To keep the jobs of several definitions from overlapping, give them one `limit.key`.'],
   ['debounce singletonNextSlot', 'Use `dedupe: { key, replace: true }` with a `delay`.'],
   ['singletonSeconds', "Use `dedupe: { key, while: 'waiting' }` with a `delay`."],
   ['policy', "Use `dedupe: { key }` on each job to drop duplicates, or the definition's `limit` with `concurrency: 1` or `ordered: true`."],

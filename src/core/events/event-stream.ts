@@ -12,6 +12,7 @@ import type {
   Resurrection,
   RetryAnswer,
 } from '../contracts/operator-actions.ts';
+import { handlerScope } from '../job/job-scope.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import type { EventJob, ExecutorLoop, JobsEvent, JobsEvents, JobsListener } from './events.ts';
@@ -76,7 +77,8 @@ export class EventStream implements JobsEvents {
 
   #deliver(subscription: Subscription, event: JobsEvent): void {
     try {
-      const answer: unknown = subscription.listener(event);
+      // A listener serves all tenants, also when a handler's call emits the event.
+      const answer: unknown = handlerScope.run({ scope: '' }, () => subscription.listener(event));
       if (isThenable(answer)) {
         answer.then(undefined, (error: unknown) => this.#failed(subscription, error));
       }

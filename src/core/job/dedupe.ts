@@ -50,14 +50,11 @@ export interface DedupeKey {
 /** @throws InvalidSubmissionError if the option is invalid, or can't be combined with another one of the submission */
 export function checkedDedupe(
   options: DedupeOptions,
-  { uniqueKey, after }: { readonly uniqueKey: string | null; readonly after: readonly string[] },
+  { after }: { readonly after: readonly string[] },
   hasExplicitId: boolean,
   { hasSignals, expires }: { readonly hasSignals?: boolean; readonly expires?: boolean },
 ): Dedupe {
   const dedupe = resolveDedupe(options);
-  if (uniqueKey !== null) {
-    throw new InvalidSubmissionError('uniqueKey', 'be omitted when `dedupe` is set');
-  }
   if (dedupe.while === 'waiting' && (hasExplicitId || after.length > 0)) {
     throw new InvalidSubmissionError(hasExplicitId ? 'id' : 'after', `be omitted with ${whyMergeable}`);
   }

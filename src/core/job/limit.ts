@@ -12,11 +12,11 @@ import type { StandardSchema } from './standard-schema.ts';
 export interface LimitOptions<Payload = never> {
   /**
    * Returns the job's key, 1 to 128 characters, or null for a job without limits. Keys are shared by all scopes and
-   * definitions, and take turns. A job keeps the key that it got at `create`. With `ordered`, the executor calls the
+   * definitions, and take turns: for a key per tenant, include the `scope`. A job keeps the key that it got at `create`. With `ordered`, the executor calls the
    * function again, only to warn if it now returns another key.
    * @default one key for the whole definition
    */
-  readonly key?: (payload: Payload) => string | null;
+  readonly key?: (payload: Payload, job: { readonly scope: string }) => string | null;
   /** The maximum number of running jobs of a key. @default no limit */
   readonly concurrency?: number;
   /** The maximum number of starts of a key in any period, retries included. @default no limit */
@@ -96,9 +96,9 @@ export function limitedKeepOf(definition: object): Keep {
   return (definition as { readonly [keepField]?: Keep })[keepField] ?? 'everything';
 }
 
-/** The key that a definition with `limit` gives a stored payload today. @throws InvalidSubmissionError */
-export function currentKeyOf(definition: object, payload: string): string {
-  return (definition as { readonly [keyField]: KeyOfJson })[keyField](payload);
+/** The key that a definition with `limit` gives a stored job today. @throws InvalidSubmissionError */
+export function currentKeyOf(definition: object, job: KeyedJob): string {
+  return (definition as { readonly [keyField]: KeyOfJson })[keyField](job);
 }
 
 const maxKeyLength = 128;
@@ -175,8 +175,7 @@ export interface LimitKeys {
 }
 
 /** The fields of a submission that its limits depend on. */
-interface Draft extends Readonly<Parameters<typeof isMergeable>[0]> {
-  readonly payload: string;
+interface Draft extends KeyedJob, Readonly<Parameters<typeof isMergeable>[0]> {
   readonly keep?: Keep;
 }
 
@@ -188,7 +187,8 @@ interface Draft extends Readonly<Parameters<typeof isMergeable>[0]> {
  */
 export type KeysOf = (submission: Draft, payload?: unknown, prepared?: Prepared) => LimitKeys | undefined;
 
-type KeyOfJson = (json: string, payload?: unknown, prepared?: Prepared) => string;
+type KeyedJob = { readonly scope: string; readonly payload: string };
+type KeyOfJson = (job: KeyedJob, payload?: unknown, prepared?: Prepared) => string;
 type Prepared = { readonly output?: unknown };
 
 /** Registered symbols, so that the ESM and CommonJS copies of this package share them. */
@@ -216,7 +216,7 @@ export function limitsOf(options: Options, schema: StandardSchema | undefined): 
 
   const keysOf: KeysOf = (submission, payload, prepared) => ({
     ...own.keysOf(submission, payload, prepared),
-    failureLimitKey: asFailureKey(() => failureKeyOf(submission.payload, payload)),
+    failureLimitKey: asFailureKey(() => failureKeyOf(submission, payload)),
   });
   return { fields: own.fields, keysOf };
 }
@@ -262,7 +262,7 @@ function withLimit(
       throw new InvalidSubmissionError('dedupe', "have neither `replace` nor `while: 'waiting'` with `limit.ordered`");
     }
 
-    const limitKey = keyOf(submission.payload, payload, prepared);
+    const limitKey = keyOf(submission, payload, prepared);
     return limit.ordered && isRealKey(limitKey) ? { limitKey, [orderedField]: true } : { limitKey };
   };
   const fields = {
@@ -279,9 +279,9 @@ function withLimit(
 function keyFunctionOf(name: string, { key }: LimitOptions, schema: StandardSchema | undefined): KeyOfJson {
   const own = keyOfName(name);
 
-  return (json, payload, prepared) => {
+  return ({ scope, payload: json }, payload, prepared) => {
     const { output } = prepared ?? checkAgainstSchema(json, schema, payload);
-    return key === undefined ? own : checkedKey(returnedBy(key, output));
+    return key === undefined ? own : checkedKey(returnedBy(key, output, scope));
   };
 }
 
@@ -290,9 +290,9 @@ function keyOfName(name: string): string {
   return name.length <= maxKeyLength ? name : `${cutToBytes(name, maxKeyLength - 33)}#${sha256(name).slice(0, 32)}`;
 }
 
-function returnedBy(key: NonNullable<LimitOptions['key']>, payload: unknown): unknown {
+function returnedBy(key: NonNullable<LimitOptions['key']>, payload: unknown, scope: string): unknown {
   try {
-    return key(payload as never);
+    return key(payload as never, { scope });
   } catch (error) {
     throw new InvalidSubmissionError('limit.key', 'return a key, but it threw an error', { cause: error });
   }

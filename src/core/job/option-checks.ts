@@ -197,7 +197,10 @@ export function checkedParents(key: JobKey, parents: ReadonlyArray<JobKey>): rea
       throw new InvalidSubmissionError('after', 'name each job as a submission or as { scope, id }');
     }
     if (parent.scope !== key.scope) {
-      throw new InvalidSubmissionError('after', 'name jobs of the same scope only');
+      const rule = 'name jobs of the same scope only';
+      throw new InvalidSubmissionError('after', rule, {
+        message: `Invalid submission: \`after\` must ${rule}. Pass the parent's \`scope\` to \`create()\`.`,
+      });
     }
     if (parent.id === key.id) {
       throw new InvalidSubmissionError('after', 'not name the job itself');

@@ -8,6 +8,8 @@ import type { TraceContext } from './trace-context.ts';
 
 /** A frozen snapshot of a job, without its payload. */
 export interface JobSnapshot extends JobKey, StoredOptions {
+  /** What its handler gets as `job.idempotencyKey`. */
+  readonly idempotencyKey: string;
   readonly name: string;
   readonly version: string;
   /** The current queue; an operator may have moved the job. */
@@ -36,6 +38,7 @@ export interface JobSnapshot extends JobKey, StoredOptions {
   readonly lastErrorMessage: string | null;
   readonly cancelRequestedAt: Date | null;
   readonly cancelReason: string | null;
+  /** Null unless a release before 2.0 has stored the job with the option of this name. */
   readonly uniqueKey: string | null;
   /** Absent unless the job was submitted with the `dedupe` option. */
   readonly dedupe?: Dedupe;
@@ -86,7 +89,7 @@ export interface AttemptSnapshot extends JobKey {
 
 /**
  * Which stored job a submission matched: none, one with the same scope and id, or an active one with the same
- * `uniqueKey` or `dedupe` key.
+ * `dedupe` key (`'uniqueKey'`).
  */
 export type Matched = 'none' | 'identity' | 'uniqueKey';
 

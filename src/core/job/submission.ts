@@ -17,12 +17,12 @@ import {
   checkedParents,
   checkedPayload,
   checkedPriority,
-  checkedScope,
   checkedTimeout,
   keepOf,
   keepOverridden,
   type Keep,
 } from './option-checks.ts';
+import { scopeOf } from './job-scope.ts';
 import type { KeysOf, LimitKeys } from './limit.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import type { StageResult } from './snapshot.ts';
@@ -35,7 +35,8 @@ import { traceContextOf, type TraceContext } from './trace-context.ts';
 export interface SubmissionOptions {
   /**
    * Separates jobs, for example by tenant: the same id in two scopes is two jobs. Compared byte for byte.
-   * @default ''
+   * `undefined` throws. A tenant's handler must set it beside `id` or `dedupe`, and a batch handler of tenants' jobs always.
+   * @default while a handler runs, its job's scope; otherwise ''
    */
   readonly scope?: string;
   /** @default the definition's, or 'default' */
@@ -52,12 +53,6 @@ export interface SubmissionOptions {
   readonly onInterrupt?: OnInterrupt;
   /** What is kept of the job after it succeeds. @default the definition's; with an `id`, at least the job */
   readonly keep?: Keep;
-  /**
-   * Deduplicates jobs: only one active job (queued, running or awaiting) in the scope can have this key, and a second
-   * submission returns that job, even one of another definition. The key is released when the job finishes. Up to 255
-   * characters. For a key that belongs to one definition, use `dedupe`.
-   */
-  readonly uniqueKey?: string;
   /** Deduplicates or debounces the jobs of this definition and scope that have the same key. */
   readonly dedupe?: DedupeOptions;
   /**
@@ -121,6 +116,7 @@ export interface Submission<Name extends string = string> extends JobKey, Stored
   /** Null unless the submission overrides the retry policy of its definition. */
   readonly retryPolicy: ResolvedRetryPolicy | false | null;
   readonly lifetimeMs: number | null;
+  /** Null unless it copies a job that a release before 2.0 has stored with a unique key. */
   readonly uniqueKey: string | null;
   /** Absent unless the submission has the `dedupe` option. */
   readonly dedupe?: Dedupe;
@@ -162,7 +158,7 @@ const notBeforeOnRead = {
 };
 const noParents: readonly string[] = Object.freeze([]);
 const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
-  'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'uniqueKey', 'dedupe', 'subject', 'metadata', 'after', 'trace', 'notBefore', 'delay',
+  'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'dedupe', 'subject', 'metadata', 'after', 'trace', 'notBefore', 'delay',
 ]; // prettier-ignore
 
 /** @throws InvalidSubmissionError naming the field and the rule, before any SQL */
@@ -174,15 +170,15 @@ export function createSubmission<Name extends string>(
   keysOf?: KeysOf,
 ): Submission<Name> {
   const options = given === undefined ? {} : checkedOptions(given);
-  // Defaults replace only undefined, never null: a null tenant must not end up in the shared scope ''.
-  const { scope = '', queue = defaults.queue, priority = defaults.priority } = options;
+  const { queue = defaults.queue, priority = defaults.priority } = options;
   const { maxAttempts = defaults.maxAttempts, onInterrupt = defaults.onInterrupt } = options;
-  const { id, retry, timeout, uniqueKey, metadata, after, trace } = options;
+  const { id, retry, timeout, metadata, after, trace } = options;
   const retryPolicy = retry === undefined ? null : asSubmission('retry', () => resolveRetryPolicy(retry));
   const effectiveRetry = retryPolicy ?? defaults.retryPolicy;
   const notBefore = notBeforeOf(options, now);
 
-  const key = { scope: checkedScope(scope), id: id === undefined ? uuidV7() : checkedId(id) };
+  const scope = scopeOf(options, id === undefined ? options.dedupe && 'dedupe' : 'id');
+  const key = { scope, id: id === undefined ? uuidV7() : checkedId(id) };
   const submission: Omit<Submission<Name>, 'notBefore'> = {
     scope: key.scope,
     id: key.id,
@@ -197,7 +193,7 @@ export function createSubmission<Name extends string>(
     timeoutMs: timeout === undefined ? null : checkedTimeout(timeout),
     retryPolicy,
     lifetimeMs: effectiveRetry === false ? null : effectiveRetry.lifetimeMs,
-    uniqueKey: uniqueKey === undefined ? null : checkedName('uniqueKey', uniqueKey),
+    uniqueKey: null,
     metadata: metadata === undefined ? null : checkedMetadata(metadata),
     after: after === undefined ? noParents : checkedParents(key, after),
     trace: trace === undefined ? null : traceContextOf(trace),
@@ -440,6 +436,9 @@ function warnOfKeep(logger: Logger, { name, scope, id }: Submission): void {
   );
 }
 
+/** A call of this many jobs with small payloads fits into a heap of 256 MB. */
+const maxSubmissions = 100_000;
+
 /**
  * Stores one submission or an array of them, and returns one result or an array to match.
  * @param args the arguments of `stage()` or `submit()`
@@ -451,6 +450,9 @@ export async function oneOrSeveral(
 ): Promise<StageResult | StageResult[]> {
   refuseOthers(others);
   const isList = Array.isArray(given);
+  if (isList && given.length > maxSubmissions) {
+    throw new InvalidSubmissionError('submissions', 'be at most 100,000 in one call: split them into several calls');
+  }
   const submissions = (isList ? (given as readonly unknown[]) : [given]).map(accepted);
   const results = await store(submissions);
 

@@ -34,7 +34,7 @@ export interface RecurringOptions {
   readonly overlap?: Overlap;
   /**
    * The template for each job: a submission with the payload, queue and other options. Its id is ignored, and so
-   * is `keep`, with a warning. It can't have a due time, `dedupe`, a unique key or parents.
+   * is `keep`, with a warning. It can't have a due time, `dedupe` or parents.
    */
   readonly job: Submission;
 }
@@ -94,15 +94,10 @@ function checkedTemplate(scope: string, job: Submission): Submission {
   if (template.scope !== scope) {
     throw new InvalidOptionError('job.scope', `be '${scope}', the scope of the recurring job`, template.scope);
   }
-  if (
-    template.uniqueKey !== null ||
-    template.dedupe !== undefined ||
-    template.notBefore !== null ||
-    template.after.length > 0
-  ) {
+  if (template.dedupe !== undefined || template.notBefore !== null || template.after.length > 0) {
     throw new InvalidOptionError(
       'job',
-      'have no `uniqueKey`, `dedupe`, `notBefore`, `delay` or `after`, because each occurrence creates a separate job',
+      'have no `dedupe`, `notBefore`, `delay` or `after`, because each occurrence creates a separate job',
       template.id,
     );
   }
@@ -134,7 +129,7 @@ export function declaredSchedule(
   options: object,
   now: Micros,
 ): DeclaredSchedule {
-  const job = definition.create(payload, { metadata: declaredMetadata });
+  const job = definition.create(payload, { scope: '', metadata: declaredMetadata });
 
   return upsertOf({ scope: '', id: idFor(definition.name) }, { ...options, job } as RecurringOptions, now);
 }

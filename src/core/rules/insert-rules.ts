@@ -1,9 +1,8 @@
 import { InvalidSubmissionError, JobIdentityConflictError, type IdentityDifference } from '../basics/errors.ts';
 import { keyText, type JobKey } from '../basics/job-key.ts';
-import type { Logger } from '../basics/logger.ts';
 import type { Micros } from '../basics/clock.ts';
 import { orderedKeyOf, type LimitKeys } from '../job/limit.ts';
-import type { Matched, StageResult } from '../job/snapshot.ts';
+import type { Matched } from '../job/snapshot.ts';
 import type { Submission } from '../job/submission.ts';
 
 /** The fields that must be equal for a submission to count as a repeat of the job stored under its scope and id. */
@@ -120,35 +119,6 @@ export function refuseCircle(submissions: ReadonlyArray<Node['submission']>): vo
     const advice = lastOfKey.size === 0 ? '' : '. With `limit.ordered`, list a parent before its children';
     const rule = `not form a cycle: "${blocked.submission.id}" would wait for itself${advice}`;
     throw new InvalidSubmissionError('after', rule);
-  }
-}
-
-/**
- * Warns when a `uniqueKey` drops a job in favour of one of another definition, once for each name of a dropped job. That
- * is rarely intended: in other queues, such a key belongs to one queue or job type.
- */
-export class SharedKeyWarning {
-  readonly #logger: Logger;
-  readonly #warned = new Set<string>();
-
-  constructor(logger: Logger) {
-    this.#logger = logger;
-  }
-
-  /** @returns `results` */
-  check(submissions: readonly Submission[], results: StageResult[]): StageResult[] {
-    results.forEach(({ matched, job }, index) => {
-      const { scope, name } = submissions[index]!;
-      if (matched === 'uniqueKey' && job.name !== name && !this.#warned.has(name)) {
-        this.#warned.add(name);
-        this.#logger.warn(
-          { event: 'unique_key_shared', scope, name, holderName: job.name, holderId: job.id },
-          'a job was not enqueued, because a job of another definition has its uniqueKey; for a key per definition, use dedupe',
-        );
-      }
-    });
-
-    return results;
   }
 }
 

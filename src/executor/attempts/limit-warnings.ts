@@ -43,9 +43,9 @@ export class LimitWarnings {
   }
 }
 
-function hasOtherKey({ payload, limitKey = unlimitedKey }: Attempt, definition: object): boolean {
+function hasOtherKey({ scope, payload, limitKey = unlimitedKey }: Attempt, definition: object): boolean {
   try {
-    return currentKeyOf(definition, payload) !== limitKey;
+    return currentKeyOf(definition, { scope, payload }) !== limitKey;
   } catch {
     // The function may need the context of the request that enqueues the job.
     return false;

@@ -1,5 +1,5 @@
 import { dateOf, microsOf, microsOfMs, type Micros } from '../../core/basics/clock.ts';
-import type { JobKey } from '../../core/basics/job-key.ts';
+import { idempotencyKeyOf, type JobKey } from '../../core/basics/job-key.ts';
 import { firstLineOf } from '../../core/basics/text.ts';
 import type { Attempt, AttemptRef, RunningAttempt } from '../../core/contracts/attempt.ts';
 import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
@@ -273,6 +273,7 @@ export function snapshotOf(job: StoredJob): JobSnapshot {
   return Object.freeze({
     scope: job.scope,
     id: job.id,
+    idempotencyKey: idempotencyKeyOf(job),
     name: job.name,
     version: job.version,
     queue: job.queue,

@@ -26,7 +26,7 @@ forEachDriver(driver => {
     test('that is queued by its own submit() is also returned as queued for a duplicate of its unique key', async () => {
       await first().jobs.submit(job('a'));
       await end('a', 'succeeded');
-      const child = () => step.create({ n: 1 }, { uniqueKey: 'k', after: [key('a')] });
+      const child = () => step.create({ n: 1 }, { dedupe: { key: 'k' }, after: [key('a')] });
 
       const [original, duplicate] = await first().jobs.submit([child(), child()]);
 
@@ -144,11 +144,13 @@ forEachDriver(driver => {
     });
 
     test('that was cancelled by a parent frees its unique key', async () => {
-      const child = step.create({ n: 1 }, { id: 'child', uniqueKey: 'k', after: [key('a')] });
+      const child = step.create({ n: 1 }, { id: 'child', dedupe: { key: 'k' }, after: [key('a')] });
       await first().jobs.submit([job('a'), child]);
       await end('a', 'failed');
 
-      expect(await first().jobs.submit(step.create({ n: 1 }, { uniqueKey: 'k' }))).toMatchObject({ created: true });
+      expect(await first().jobs.submit(step.create({ n: 1 }, { dedupe: { key: 'k' } }))).toMatchObject({
+        created: true,
+      });
     });
 
     test('that is waiting is returned for the same request, whichever parents that request names', async () => {

@@ -72,7 +72,7 @@ forEachDriver(driver => {
       Promise.all([
         host.jobs.submit(sendMail.create({})),
         host.jobs.submit(aSubmission()),
-        host.jobs.submit(sendMail.create({}, { uniqueKey: 'k' })),
+        host.jobs.submit(sendMail.create({}, { dedupe: { key: 'k' } })),
       ]),
     );
 

@@ -93,7 +93,7 @@ forEachDriver(driver => {
     test.each<{ title: string; other: SubmissionOptions }>([
       { title: 'priority', other: { priority: 7 } },
       { title: 'metadata', other: { metadata: { by: 'someone else' } } },
-      { title: 'unique key', other: { uniqueKey: 'key-1' } },
+      { title: 'dedupe key', other: { dedupe: { key: 'key-1' } } },
       { title: 'timeout', other: { timeout: '5s' } },
       { title: 'retry policy', other: { retry: false } },
       { title: 'onInterrupt', other: { onInterrupt: 'requeue' } },
@@ -254,7 +254,6 @@ forEachDriver(driver => {
       charge.create(payload, {
         ...options,
         priority: -3,
-        uniqueKey: 'key-1',
         metadata: { b: '2', a: '1' },
         timeout: '90s',
         onInterrupt: 'requeue',
@@ -283,7 +282,6 @@ forEachDriver(driver => {
       retry_policy: '{"baseMs":1000,"factor":3,"capMs":60000,"jitter":0,"lifetimeMs":3600000}',
       retry_until: (notBefore.getTime() + 3_600_000) * 1000,
       progress: 0,
-      unique_key: 'key-1',
       metadata: '{"b":"2","a":"1"}',
       revision: 1,
       created_at: host.clock.now(),

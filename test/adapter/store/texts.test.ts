@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { withField } from '../../../src/core/job/submission.ts';
 import { aClaim, anExecutor, aSubmission, sendMail, useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { ended, keyOf, rescheduled, start, stored } from './given.ts';
@@ -29,7 +30,11 @@ forEachDriver(driver => {
   test.each(Object.entries(texts))('every text column keeps its text byte for byte: %s', async (_, text) => {
     const json = JSON.stringify({ text, n: 0 }).replace('"n":0', '"n": 12345678901234567890.10');
     const labels = Object.fromEntries([[`x${text}`, text]]);
-    const submission = sendMail.createFromJson(json, { scope: text, queue: text, uniqueKey: text, metadata: labels });
+    const submission = withField(
+      sendMail.createFromJson(json, { scope: text, queue: text, metadata: labels }),
+      'uniqueKey',
+      text,
+    );
     const key = keyOf(submission);
     await on.store.register(anExecutor({ id: text, name: text, host: text }));
 

@@ -9,7 +9,7 @@ import { limitOf, type LimitOptions } from '../../../src/core/job/limit.ts';
 import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../../src/core/job/snapshot.ts';
 import { finishedStates } from '../../../src/core/job/states.ts';
-import { delayedFrom, type Submission, type SubmissionOptions } from '../../../src/core/job/submission.ts';
+import { delayedFrom, withField, type Submission, type SubmissionOptions } from '../../../src/core/job/submission.ts';
 
 /** Each has two keys of its own. Some jobs have none, and a repaired payload may have another. */
 function limited(name: string, limit: LimitOptions) {
@@ -31,7 +31,7 @@ export interface JobRequest extends JobKey {
   readonly payload: number;
   readonly isIdGenerated: boolean;
   readonly delayMs: number | null;
-  readonly options: Omit<SubmissionOptions, 'scope'>;
+  readonly options: Omit<SubmissionOptions, 'scope'> & { readonly uniqueKey?: string };
 }
 
 type OperatorAction = 'cancel' | 'runNow' | 'repair' | 'markSucceeded' | 'retry' | 'resurrect' | 'returnFamily';
@@ -202,7 +202,11 @@ export class StoreRunner {
     return submission;
   }
 
-  #createSubmission(request: JobRequest, now: Micros): Submission {
+  #createSubmission({ options: { uniqueKey, ...options }, ...request }: JobRequest, now: Micros): Submission {
+    return withField(this.#createWithoutKey({ ...request, options }, now), 'uniqueKey', uniqueKey ?? null);
+  }
+
+  #createWithoutKey(request: JobRequest, now: Micros): Submission {
     const { type, payload, scope, id, isIdGenerated, delayMs } = request;
     const options = { ...replaced(request.options, this.#originals), scope };
     if (!isIdGenerated) {

@@ -25,7 +25,7 @@ const placed = texts.map((text, index) => ({
   id: 'the same in every scope',
   scope: text,
   queue: fitted(text, 255, `queue ${index}`),
-  uniqueKey: fitted(text, 255, `key ${index}`),
+  dedupe: { key: fitted(text, 255, `key ${index}`) },
   metadata: ownMember(fitted(text, 10_000, 'label'), fitted(text, 10_000, 'value')),
   payload: ownMember(text, [text, ownMember('nested', text)]),
 }));
@@ -114,13 +114,13 @@ forEachStore(kind => {
   test('each string is a distinct unique key: case, normalisation form and trailing spaces are not folded', async () => {
     const keys = texts.filter(text => text !== '' && text.length <= 255);
     const submissions = (prefix: string) =>
-      keys.map((uniqueKey, index) => keyed.createFromJson('0', { id: `${prefix}-${index}`, scope: 'keys', uniqueKey }));
+      keys.map((key, index) => keyed.createFromJson('0', { id: `${prefix}-${index}`, scope: 'keys', dedupe: { key } }));
 
     const first = await inBatches(submissions('first'), batch => host.jobs.submit(batch));
     const second = await inBatches(submissions('second'), batch => host.jobs.submit(batch));
 
-    expect(first.filter(({ created }) => !created).map(({ job }) => job.uniqueKey)).toEqual([]);
-    expect(second.map(({ matched, job }) => [matched, job.id, job.uniqueKey])).toEqual(
+    expect(first.filter(({ created }) => !created).map(({ job }) => job.dedupe?.key)).toEqual([]);
+    expect(second.map(({ matched, job }) => [matched, job.id, job.dedupe?.key])).toEqual(
       keys.map((key, index) => ['uniqueKey', `first-${index}`, key]),
     );
   });
@@ -195,7 +195,7 @@ forEachStore(kind => {
       ['scope', create({ scope: text })],
       ['id', create({ id: text })],
       ['queue', create({ queue: text })],
-      ['uniqueKey', create({ uniqueKey: text })],
+      ['dedupe.key', create({ dedupe: { key: text } })],
       ['metadata', create({ metadata: { label: text } })],
       ['payload', () => refused.createFromJson(typeof text === 'string' ? `"${text}"` : text)],
       ['name', () => defineJob()({ name: text })],

@@ -297,7 +297,7 @@ forEachDriver(driver => {
       ['missed', { ...minutely, missed: 'all' }],
       ['overlap', { ...minutely, overlap: 'replace' }],
       ['timezone', { ...minutely, timezone: 'Europe/Berlin' }],
-      ['job', { ...minutely, job: report.create({ region: 'EU' }, { uniqueKey: 'k' }) }],
+      ['job', { ...minutely, job: report.create({ region: 'EU' }, { dedupe: { key: 'k' } }) }],
       ['job', { ...minutely, job: report.create({ region: 'EU' }, { delay: '1s' }) }],
       ['job', { ...minutely, job: report.create({ region: 'EU' }, { after: [{ scope: '', id: 'x' }] }) }],
       ['job.scope', { ...minutely, job: report.create({ region: 'EU' }, { scope: 'tenant' }) }],

@@ -23,7 +23,6 @@ describe('the dedupe option', () => {
     ['dedupe.replace', { dedupe: { key: 'a', replace: 'yes' } }],
     ['dedupe.maxDelay', { dedupe: { ...waiting, maxDelay: '1m' } }],
     ['dedupe.maxDelay', { dedupe: { ...replacing, maxDelay: 'soon' } }],
-    ['uniqueKey', { dedupe: active, uniqueKey: 'a' }],
     ['id', { dedupe: waiting, id: 'a' }],
     ['after', { dedupe: replacing, after: [parent] }],
     ['after', { after: [change(1, waiting)] }],
@@ -74,28 +73,13 @@ forEachStore(queue => {
       change(3, dedupe, { scope: 'acme' }),
       change(4, { ...dedupe, key: 'page-2' }),
       saveHistory.create({ rev: 5 }, { dedupe }),
-      reindex.create({ rev: 6 }, { uniqueKey: dedupe.key }),
     ]);
 
-    expect((await jobs.admin.list({ states: ['queued'] })).jobs).toHaveLength(5);
+    expect((await jobs.admin.list({ states: ['queued'] })).jobs).toHaveLength(4);
     expect(await jobs.listByKey(reindexV2, 'page-1')).toMatchObject([{ scope: '', version: '1' }]);
     expect(await jobs.scope('acme').listByKey(reindex, 'page-1')).toMatchObject([{ scope: 'acme' }]);
     expect(await jobs.listByKey(reindex, 'page-3')).toEqual([]);
     expect(queue().log.troubles).toEqual([]);
-  });
-
-  test('a uniqueKey that matches a job of another definition is logged once', async () => {
-    const { jobs, log } = queue();
-    const { job } = await jobs.submit(saveHistory.create({ rev: 1 }, { uniqueKey: 'page-1' }));
-    await jobs.submit(saveHistory.create({ rev: 2 }, { uniqueKey: 'page-1' }));
-    expect(log.troubles).toEqual([]);
-
-    await jobs.submit(reindex.create({ rev: 3 }, { uniqueKey: 'page-1' }));
-    await jobs.submit(reindex.create({ rev: 4 }, { uniqueKey: 'page-1' }));
-
-    expect(log.of('unique_key_shared')).toMatchObject([
-      { level: 'warn', name: 'page.reindex', holderName: 'page.history', holderId: job.id },
-    ]);
   });
 
   describe("while: 'waiting'", () => {

@@ -206,7 +206,8 @@ export class WorkflowChecker {
       const completed = steps
         .filter(({ kind, state, valueText }) => kind === 'step' && state === 'done' && valueText !== null)
         .map(({ name, valueText }) => [name, valueText] as const);
-      const failure = { ...job.failure, id: job.failure!.id.replace(id, 'the id') };
+      const { idempotencyKey: _, ...ended } = job.failure!;
+      const failure = { ...ended, id: ended.id.replace(id, 'the id') };
       facts.push(...cancelJobFacts(job.payload, failure, completed));
     });
 

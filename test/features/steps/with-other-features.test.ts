@@ -71,7 +71,8 @@ forEachStore(queue => {
   };
 
   describe('deduplication', () => {
-    test.each([{ uniqueKey: 'k' }, { dedupe: { key: 'k' } }])('a suspended job keeps its key: %j', async options => {
+    test('a suspended job keeps its key', async () => {
+      const options = { dedupe: { key: 'k' } };
       const { job } = await jobs.submit(approval.create('a', options));
       await drain(approving());
 

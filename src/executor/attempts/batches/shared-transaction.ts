@@ -5,6 +5,7 @@ import type { CompleteEnvironment, Tenant } from '../../../core/contracts/execut
 import type { LazyEm } from '../../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { callingAttempt } from '../../../core/job/calling-attempt.ts';
+import { runForMembers } from '../../../core/job/job-scope.ts';
 import { completingJobs } from '../../../core/job/successors.ts';
 import { unlessAborted } from '../../../core/loops/waiting.ts';
 import type { JobsTelemetry } from '../../../core/telemetry/telemetry.ts';
@@ -108,8 +109,8 @@ export class SharedTransaction<Em> {
     signal.throwIfAborted();
 
     // No member counts as the caller of `cancelBySubject()`. If that reaches one, the batch is split.
-    const work = () =>
-      callingAttempt.run(undefined, () => awaitHandler(batching.work(em, Object.freeze(jobs)), this.#aborted));
+    const handle = () => awaitHandler(batching.work(em, Object.freeze(jobs)), this.#aborted);
+    const work = () => callingAttempt.run(undefined, () => runForMembers(jobs, handle));
     return resultsOf(await completingJobs.run(attempts, () => runShared(em, work)), jobs.length, definition);
   }
 
