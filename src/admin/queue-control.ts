@@ -1,9 +1,9 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { warnOfAmbiguousQueues } from '../core/basics/input-warnings.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { checkedInteger, checkedText } from '../core/job/option-checks.ts';
 import type { JobCount } from '../core/contracts/job-queries.ts';
 import { activeStates } from '../core/job/states.ts';
+import { refuseAmbiguousQueue } from '../core/rules/ambiguous-input.ts';
 import { summed } from './jobs/job-lists.ts';
 import type { QueueSettings, QueueStore } from '../core/contracts/queue-store.ts';
 import type { WithStores } from './with-stores.ts';
@@ -22,6 +22,8 @@ export interface QueueLoad {
  * begin afterwards. `pause`, `resume` and `limit` return the queue's job counts, in a type that is also assignable to
  * `void`. The jobs are counted after the change is committed, so that a slow count can't delay or prevent a pause. A
  * call that rejects may therefore have taken effect; it is safe to repeat.
+ *
+ * A name that looks like a list, such as `'mail,billing'`, throws `InvalidOptionError` unless that queue is in use.
  */
 export interface QueueControl {
   /**
@@ -39,16 +41,12 @@ export interface QueueControl {
 
 export function queueControlOf(withStores: WithStores): QueueControl {
   const change = (operation: string, name: string, set: (queues: QueueStore) => Promise<void>) => {
-    return withStores(`queues.${operation}()`, async ({ queues, jobs, logger }) => {
+    return withStores(`queues.${operation}()`, async ({ queues, jobs }) => {
       checkedText('name', name);
+      await refuseAmbiguousQueue(jobs, 'name', name, () => isRestricted(queues, name));
       await set(queues);
 
-      const load = await loadOf(jobs, name);
-      if (activeStates.every(state => load[state] === 0)) {
-        warnOfAmbiguousQueues(logger, [name]);
-      }
-
-      return load;
+      return loadOf(jobs, name);
     });
   };
 
@@ -64,6 +62,12 @@ export function queueControlOf(withStores: WithStores): QueueControl {
     },
     list: () => withStores('queues.list()', ({ queues }) => queues.queueSettings()),
   });
+}
+
+/** A row with the defaults doesn't count, because an earlier mistyped pause and resume leave one. */
+async function isRestricted(queues: QueueStore, queue: string): Promise<boolean> {
+  const settings = (await queues.queueSettings()).find(({ name }) => name === queue);
+  return settings !== undefined && (settings.isPaused || settings.maxRunning !== null);
 }
 
 /** Counts one state at a time: each has its own index, whereas a query for all of them scans the whole table. */

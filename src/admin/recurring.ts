@@ -1,6 +1,5 @@
 import { dateOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
-import { warnOfSchedules } from '../core/basics/input-warnings.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { Logger } from '../core/basics/logger.ts';
@@ -9,6 +8,7 @@ import type { Missed, Overlap, RecurringJob, RecurringStore } from '../core/cont
 import { asOption, checkedId, checkedInteger } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { JobState } from '../core/job/states.ts';
+import { warnOfIgnoredKeep } from '../core/recurring/keep-warning.ts';
 import {
   isDeclared,
   mayBeDeclared,
@@ -17,6 +17,7 @@ import {
   type RecurringOptions,
 } from '../core/recurring/recurring-options.ts';
 import { formatInterval, intervalSeconds, Schedule } from '../core/recurring/schedule.ts';
+import { refuseAmbiguousSchedules } from '../core/rules/ambiguous-input.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import { keyCursorOf, keyOfCursor } from './cursor.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
@@ -28,7 +29,7 @@ export interface RecurringControl {
    * changed. If the stored schedule is overdue, the new one's occurrences since then still fire, as `missed` says.
    *
    * @param id follows the rules for job ids
-   * @throws InvalidOptionError for an invalid option, or the id of a schedule that `@HandleJob` declares
+   * @throws InvalidOptionError for an invalid or ambiguous option, or the id of a schedule that `@HandleJob` declares
    */
   upsert(id: string, options: RecurringOptions | RecurringIntervalOptions): Promise<void>;
   /** The cron form alone, so that code that wraps or mocks this method may rely on `cron`. */
@@ -75,7 +76,8 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
       return withStores('recurring.upsert()', async ({ recurring: store, logger }) => {
         const upsert = upsertOf(keyOf(id), options, clock.now());
         await refuseDeclared(store, [upsert]);
-        warnOfSchedules(logger, [upsert]);
+        await refuseAmbiguousSchedules(store, [upsert]);
+        warnOfIgnoredKeep(logger, upsert);
 
         return store.upsertRecurring(upsert);
       });
@@ -88,7 +90,8 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
         const now = clock.now();
         const upserts = Object.entries(jobs).map(([id, options]) => upsertOf(keyOf(id), options, now));
         await refuseDeclared(store, upserts);
-        warnOfSchedules(logger, upserts);
+        await refuseAmbiguousSchedules(store, upserts);
+        upserts.forEach(upsert => warnOfIgnoredKeep(logger, upsert));
 
         const removed = await store.replaceRecurring(scope, upserts);
         if (removed.length > 0) {

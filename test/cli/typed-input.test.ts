@@ -181,8 +181,9 @@ test.each(['list --since 5M', 'limits set shop --rate 40/M'])('%s says that M is
   });
 });
 
-test('recurring says how an ambiguous schedule is read', async () => {
-  await on.jobs.recurring.upsert('close', { cron: '@daily', timeZone: 'BST', job: aSubmission() });
+test('recurring says how a stored ambiguous schedule is read', async () => {
+  await on.jobs.recurring.upsert('close', { cron: '@daily', job: aSubmission() });
+  await on.orm.em.fork().execute("update durable_recurring_job set time_zone = 'BST'");
 
   expect((await operator.types('recurring')).err).toContain("close: The time zone 'BST' is read as Asia/Dhaka");
 });

@@ -19,7 +19,7 @@ describe('a schedule', () => {
     ['0 9 * * *', 'EST', /UTC-5 all year/],
     ['0 9 * * *', 'Etc/GMT+2', /read as UTC-2/],
   ])('%s in %s is ambiguous', (cron, timeZone, reading) => {
-    expect(scheduleAmbiguities({ cron, timeZone })).toEqual([expect.stringMatching(reading)]);
+    expect(scheduleAmbiguities({ cron, timeZone })).toMatchObject([{ reading: expect.stringMatching(reading) }]);
   });
 
   test('is not ambiguous with `?` in a day field, or in the zone of any place', () => {
@@ -60,7 +60,7 @@ describe('a schedule', () => {
       const cron = random.mutate(random.oneOf(['0 9 * * ? *', '0 9 1 JAN MON', '@daily']), pieces);
       const result = resultOrError(() => [
         new Schedule(cron, 'UTC').next(0),
-        ...scheduleAmbiguities({ cron, timeZone: 'UTC' }),
+        ...scheduleAmbiguities({ cron, timeZone: 'UTC' }).map(({ reading }) => reading),
       ]);
 
       expect(Array.isArray(result) || result instanceof InvalidOptionError).toBe(true);

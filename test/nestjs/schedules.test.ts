@@ -89,8 +89,14 @@ test.each([
   [{ cron: '@daily', job: {} }, 'job'],
   [{ timeZone: 'Europe/Berlin' }, 'cron'],
   [{ payload: {} }, 'cron'],
+  [{ cron: undefined }, 'cron'],
+  [{ every: undefined, transactional: true }, 'every'],
 ])('the decorator rejects %j', (options, option) => {
   expect(() => HandleJob(sync, options as never)).toThrow(expect.objectContaining({ code: 'INVALID_OPTION', option }));
+});
+
+test('the decorator accepts `cron: undefined` beside an interval', () => {
+  expect(() => HandleJob(sync, { cron: undefined, every: '1h' })).not.toThrow();
 });
 
 test('the decorator rejects a payload that is missing or does not match the schema', () => {

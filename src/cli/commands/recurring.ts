@@ -44,7 +44,9 @@ const list: Command = {
       ]),
     );
     for (const job of recurring) {
-      scheduleAmbiguities(job).forEach(text => invocation.stderr.line(styled('yellow', '! '), `${job.id}: ${text}`));
+      for (const { reading } of scheduleAmbiguities(job)) {
+        invocation.stderr.line(styled('yellow', '! '), `${job.id}: ${reading}`);
+      }
     }
     return exitCodes.ok;
   },

@@ -1,6 +1,11 @@
+type Times = Readonly<Record<'cron' | 'timeZone', string>>;
+
 /** Says how a valid schedule is read where its author probably meant other times. Empty for most schedules. */
-export function scheduleAmbiguities({ cron, timeZone }: Readonly<Record<'cron' | 'timeZone', string>>): string[] {
-  return [cronAmbiguity(cron.trim().split(/\s+/)), zoneAmbiguity(timeZone)].filter(text => text !== null);
+export function scheduleAmbiguities({ cron, timeZone }: Times): Array<{ option: keyof Times; reading: string }> {
+  return [
+    { option: 'cron' as const, reading: cronAmbiguity(cron.trim().split(/\s+/)) },
+    { option: 'timeZone' as const, reading: zoneAmbiguity(timeZone) },
+  ].flatMap(({ option, reading }) => (reading === null ? [] : { option, reading }));
 }
 
 const fieldNames = ['second', 'minute', 'hour', 'day of month', 'month', 'day of week'];
@@ -34,7 +39,7 @@ const clearAbbreviation = /^(UTC|UCT|GMT|CET|EET|MET|WET|HST|PRC|ROC|ROK)$/i;
 
 function zoneAmbiguity(timeZone: string): string | null {
   const reading = zoneReading(timeZone);
-  const advice = "Use the IANA name of a place, such as 'Europe/London' or 'America/New_York'.";
+  const advice = "Use the IANA name of a place, such as 'Europe/London', or a fixed offset, such as '-05:00'.";
 
   return reading === null ? null : `The time zone '${timeZone}' is read as ${reading}. ${advice}`;
 }

@@ -6,6 +6,9 @@ import type { Identity, Submission, SubmissionOptions } from './submission.ts';
 declare const types: unique symbol;
 declare const resultTypes: unique symbol;
 
+/** A definition's `queue` option. A registered symbol, so that the ESM and CommonJS copies of this package share it. */
+export const queueField = Symbol.for('mikro-orm-jobs.definition.queue');
+
 /** A job type: its name, version and payload type, and the defaults for its submissions. */
 export interface JobDefinition<Input, Output = Input, Name extends string = string> {
   /** Stored with every job, so it must not change when you rename code. */

@@ -30,12 +30,10 @@ forEachDriver(driver => {
     return em;
   }
 
-  test('an ambiguous schedule is logged', async () => {
-    await host()
-      .jobs.in(await begin())
-      .recurring.upsert('digest', { ...daily, timeZone: 'BST' });
+  test('an ambiguous schedule is refused', async () => {
+    const { recurring } = host().jobs.in(await begin());
 
-    expect(host().log.of('schedule_ambiguous')).toMatchObject([{ id: 'digest' }]);
+    await expect(recurring.upsert('digest', { ...daily, timeZone: 'BST' })).rejects.toThrow('read as Asia/Dhaka');
   });
 
   test.each([

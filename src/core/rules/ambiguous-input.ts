@@ -1,0 +1,63 @@
+import { InvalidOptionError } from '../basics/errors.ts';
+import type { RecurringStore } from '../contracts/recurring-store.ts';
+import type { Store } from '../contracts/store.ts';
+import { isPadded } from '../input/invisible-characters.ts';
+import { scheduleAmbiguities } from '../input/schedule-advice.ts';
+import { jobStates } from '../job/states.ts';
+import type { DeclaredSchedule } from '../recurring/recurring-options.ts';
+
+/**
+ * Refuses a cron expression or time zone that probably means other times, unless the stored schedule has it already:
+ * an application may rely on those times.
+ *
+ * @throws InvalidOptionError
+ */
+export async function refuseAmbiguousSchedules(
+  store: Pick<RecurringStore, 'getRecurring'>,
+  schedules: readonly DeclaredSchedule[],
+): Promise<void> {
+  for (const schedule of schedules) {
+    for (const { option, reading } of scheduleAmbiguities(schedule)) {
+      if ((await store.getRecurring(schedule))?.[option] !== schedule[option]) {
+        const message = `Invalid option: \`${option}\` of the recurring job "${schedule.id}" is ambiguous. ${reading}`;
+        throw new InvalidOptionError(option, 'be unambiguous', schedule[option], { message });
+      }
+    }
+  }
+}
+
+/**
+ * Refuses a name that looks like a badly split list, unless a stored job has it or `isInUse` says so. It isn't trimmed
+ * or split, because a queue may have exactly that name.
+ *
+ * @throws InvalidOptionError
+ */
+export async function refuseAmbiguousQueue(
+  store: Store,
+  option: string,
+  queue: string,
+  isInUse: () => boolean | Promise<boolean>,
+): Promise<void> {
+  const problem = queueProblem(queue);
+  if (problem === null || (await isInUse())) {
+    return;
+  }
+
+  // Each state has its own index, whereas a query for all of them scans the whole table.
+  for (const state of jobStates) {
+    if ((await store.counts({ queues: [queue], states: [state] })).length > 0) return;
+  }
+  const advice = `No job is in that queue, and names are matched exactly, ${problem}`;
+  throw new InvalidOptionError(option, 'name a queue unambiguously', queue, { advice });
+}
+
+function queueProblem(queue: string): string | null {
+  if (isPadded(queue)) {
+    return 'including a space or invisible character at the start or end. Trim the name.';
+  }
+  if (/^["']|["']$/.test(queue)) {
+    return 'including quotation marks. Remove them.';
+  }
+
+  return /[,*]/.test(queue) ? 'not as a list or a pattern. Name each queue separately.' : null;
+}
