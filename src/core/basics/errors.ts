@@ -223,9 +223,12 @@ export class EntitiesNotRegisteredError extends JobsError {
   readonly code = 'ENTITIES_NOT_REGISTERED';
   readonly entities: readonly string[];
 
-  constructor(entities: readonly string[]) {
+  /** @param list the only list that lacks them, which this process doesn't use */
+  constructor(entities: readonly string[], list?: 'entities' | 'entitiesTs') {
     super(
-      `The ORM doesn't know ${entities.join(', ')}: add \`...jobEntities\` (from 'mikro-orm-jobs') to \`entities\` in its configuration, and to \`entitiesTs\` if that is set.`,
+      list
+        ? `\`${list}\` in the ORM's configuration lacks the job entities, so a migration generated from it would drop their tables. Add \`...jobEntities\` (from 'mikro-orm-jobs') to it.`
+        : `The ORM doesn't know ${entities.join(', ')}: add \`...jobEntities\` (from 'mikro-orm-jobs') to \`entities\` in its configuration, and to \`entitiesTs\` if that is set.`,
     );
     this.entities = entities;
   }
