@@ -41,7 +41,10 @@ export async function startApplication(url, { total, retention }) {
   await executor.start();
   await relay.start();
   let pruning;
-  const timer = setInterval(() => (pruning = jobs.unitOfWork.prune({ olderThan: retention })), pruneEveryMs);
+  const timer = setInterval(
+    () => (pruning = jobs.unitOfWork.prune({ olderThan: retention, consumers: ['billing'] })),
+    pruneEveryMs,
+  );
 
   async function deliver(number, dueAt) {
     const id = crypto.randomUUID();

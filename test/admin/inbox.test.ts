@@ -231,7 +231,7 @@ forEachDriver(driver => {
       }
       expect(await deliver()).toMatchObject({ outcome: 'already_processed' });
       on.clock.advance(2 * 86_400_000);
-      await unitOfWork.prune({ olderThan: '1d' });
+      await unitOfWork.prune({ olderThan: '1d', consumers: ['billing'] });
       expect(await execute('select * from durable_inbox_message')).toEqual([]);
     });
 

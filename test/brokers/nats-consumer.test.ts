@@ -352,7 +352,9 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
       // The next message must not expire before the consumer is back.
       await manager.streams.update('events', { max_age: nanos(6e5) });
     }
-    if (prunes) await eventually(async () => (await jobs.unitOfWork.prune({ olderThan: 200 })) === 1);
+    if (prunes) {
+      await eventually(async () => (await jobs.unitOfWork.prune({ olderThan: 200, consumers: ['billing'] })) === 1);
+    }
 
     await manager.consumers.delete('events', 'billing');
     await log.until('consumer_connect_failed');

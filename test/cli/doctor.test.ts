@@ -69,7 +69,7 @@ forEachDriver(driver => {
       for (const days of [1, 101, 400]) await receipt('processed', days);
 
       const { code, out } = await operator.types('doctor');
-      await on.jobs.unitOfWork.prune({ olderThan: '30d' });
+      await on.jobs.unitOfWork.prune({ olderThan: '30d', consumers: ['billing'] });
 
       expect(out).toMatch(
         /i The oldest processed inbox receipt is 400 d old\..*\n.*jobs\.unitOfWork\.prune\(.*consumers: \["billing"\]/,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { MysqlFlavor } from '../../scripts/mysql-server.ts';
 import { listDeadLettered } from '../../src/adapter/sql/inbox-dead-letters.ts';
-import { deleteReceipts, stuckReceipts } from '../../src/adapter/sql/inbox.ts';
+import { deleteReceipts, nthProcessedAt, stuckReceipts } from '../../src/adapter/sql/inbox.ts';
 import { pruneKeys } from '../../src/adapter/sql/idempotency.ts';
 import { finishedMessageIds } from '../../src/adapter/sql/outbox.ts';
 import * as lists from '../../src/adapter/sql/outbox.ts';
@@ -49,7 +49,8 @@ const calls: ReadonlyArray<readonly [name: string, rows: number, call: Call]> = 
   ['discarding by id', 1, send(t => lists.discardMessages(t, { ids: ['due-900'] }, change))],
   ['finding finished messages', 10, send(t => finishedMessageIds(t, now, 10))],
   ['pruning messages', 10, send(t => lists.deleteFinishedMessages(t, now, 10))],
-  ['pruning receipts', 10, send(t => deleteReceipts(t, now, 10))],
+  ['finding the end of a batch of receipts', 1, send(t => nthProcessedAt(t, { after: -1, until: now }, 10))],
+  ['pruning receipts', 10, send(t => deleteReceipts(t, ['c'], { after: 0, until: 10 }))],
   ['pruning idempotency keys', 10, send(t => pruneKeys(t, 10, now))],
   ['listing dead letters', 10, send(t => listDeadLettered(t, {}, null, 10))],
   ['listing older dead letters', 10, send(t => listDeadLettered(t, {}, position, 10))],

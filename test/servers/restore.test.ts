@@ -29,7 +29,7 @@ describeWith('nats-server', NatsServer.find() !== null)('with NATS', () => {
 
   test('a rewind beyond the pruned receipts repeats effects', async () => {
     const { shop, billing } = await restoredAfterLoss();
-    await billing.jobs.unitOfWork.prune({ olderThan: '1ms' });
+    await billing.jobs.unitOfWork.prune({ olderThan: '1ms', consumers: [shop.consumer] });
 
     await shop.rewind();
     await shop.startBilling(billing);

@@ -280,7 +280,7 @@ forEachDriver(driver => {
       await brokerInbox().listNearLimit(aMessage());
       world.time.advance(1000);
 
-      expect(await world.unitOfWork.prune({ olderThan: 0 })).toBe(0);
+      expect(await world.unitOfWork.prune({ olderThan: 0, consumers: ['billing'] })).toBe(0);
       expect(await consume(uncalled)).toMatchObject({ outcome: 'busy' });
       expect(await listed()).toHaveLength(1);
     });

@@ -29,16 +29,16 @@ forEachDriver(driver => {
     await consume('new');
     world.time.advance(1);
 
-    expect(await world.unitOfWork.prune({ olderThan: '30d' })).toBe(1);
+    expect(await world.unitOfWork.prune({ olderThan: '30d', consumers: ['billing'] })).toBe(1);
 
     expect(await inboxIds()).toEqual(['new', 'old-and-dead', 'unfinished']);
-    expect(await world.unitOfWork.prune({ olderThan: '30d' })).toBe(0);
+    expect(await world.unitOfWork.prune({ olderThan: '30d', consumers: ['billing'] })).toBe(0);
   });
 
   test('a message whose receipt was deleted is handled again', async () => {
     await consume('m');
     world.time.advance(1);
-    await world.unitOfWork.prune({ olderThan: 0 });
+    await world.unitOfWork.prune({ olderThan: 0, consumers: ['billing'] });
 
     expect(await consume('m')).toMatchObject({ outcome: 'processed' });
   });
@@ -48,14 +48,14 @@ forEachDriver(driver => {
     const other = createUnitOfWork(world.orm, {}, world.time);
 
     const deleted = await Promise.all(
-      [world, other, world].map(({ unitOfWork }) => unitOfWork.prune({ olderThan: '1d' })),
+      [world, other, world].map(({ unitOfWork }) => unitOfWork.prune({ olderThan: '1d', consumers: ['billing'] })),
     );
 
     expect(deleted.reduce((sum, count) => sum + count)).toBe(2500);
     expect(await inboxIds()).toEqual([]);
   });
 
-  test("with `consumers`, other consumers' receipts stay and still deduplicate", async () => {
+  test("other consumers' receipts stay and still deduplicate", async () => {
     const consumeAs = (consumer: string) => world.unitOfWork.consume(aMessage({ id: 'm' }), consumer, async () => {});
     for (const consumer of ['billing', 'mail', 'Mail', "it's"]) await consumeAs(consumer);
     await world.unitOfWork.consume(aMessage({ id: 'dead' }), 'mail', () => Promise.reject(new Error('no')));
@@ -70,7 +70,7 @@ forEachDriver(driver => {
     expect(await consumeAs('Mail')).toMatchObject({ outcome: 'already_processed' });
   });
 
-  test('with `consumers`, it continues past batches without any of their receipts, and past equal times', async () => {
+  test('it continues past batches without any of their receipts, and past equal times', async () => {
     await fill(
       4500,
       n => (n < 10 || n >= 2500 ? 'mail' : 'billing'),
@@ -100,8 +100,15 @@ forEachDriver(driver => {
     expect(await inboxIds()).toHaveLength(1);
   });
 
+  test('without `consumers`, it deletes nothing and says what to pass', async () => {
+    await fill(1);
+
+    await expect(world.unitOfWork.prune({ olderThan: 0 } as never)).rejects.toThrow("Name this service's consumers");
+    expect(await inboxIds()).toHaveLength(1);
+  });
+
   test('is rejected inside a transaction or a unit of work', async () => {
-    const prune = () => world.unitOfWork.prune({ olderThan: '1d' });
+    const prune = () => world.unitOfWork.prune({ olderThan: '1d', consumers: ['billing'] });
     const refused = { code: 'AMBIENT_TRANSACTION' };
 
     await expect(world.orm.em.fork().transactional(prune)).rejects.toMatchObject(refused);

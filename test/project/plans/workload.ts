@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { deleteReceipts, deleteReceiptsOf, nthProcessedAt } from '../../../src/adapter/sql/inbox.ts';
+import { deleteReceipts, nthProcessedAt } from '../../../src/adapter/sql/inbox.ts';
 import { deleteFinishedMessages } from '../../../src/adapter/sql/outbox.ts';
 import { systemClock } from '../../../src/core/basics/clock.ts';
 import type { Attempt } from '../../../src/core/contracts/attempt.ts';
@@ -279,7 +279,6 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
       });
     }
     await jobs.inbox.list();
-    await unitOfWork.prune({ olderThan: '1d' });
     await unitOfWork.prune({ olderThan: '1d', consumers: ['billing', 'mail'] });
   },
 
@@ -312,11 +311,8 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await stores.jobs.pruneAudit!(now, 10);
     await stores.idempotency.pruneKeys(10);
     await session.write(deleteFinishedMessages(session.tables, now, 10));
-    await session.write(deleteReceipts(session.tables, now, 10));
     const [tenth] = await session.read(nthProcessedAt(session.tables, { after: -1, until: now }, 10));
-    await session.write(
-      deleteReceiptsOf(session.tables, ['billing'], { after: -1, until: Number(tenth!.finished_at) }),
-    );
+    await session.write(deleteReceipts(session.tables, ['billing'], { after: -1, until: Number(tenth!.finished_at) }));
   },
 };
 

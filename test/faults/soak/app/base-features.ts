@@ -40,7 +40,9 @@ export function baseFeatures(shop: Shop): Features {
       if (affected > 0) await record(fork(), 'observed', ['resurrect', '', affected]);
       // Each killed relay delays a resend by up to two minutes, and a copy that outlives its receipt is handled again.
       const overdue = `durable_outbox_message where created_at < ${(Date.now() - 7 * 60_000) * 1000}`;
-      if (prunesReceipts && (await count(fork(), overdue)) === 0) await jobs.unitOfWork.prune({ olderThan: '8m' });
+      if (prunesReceipts && (await count(fork(), overdue)) === 0) {
+        await jobs.unitOfWork.prune({ olderThan: '8m', consumers: [destination] });
+      }
     },
   };
 }
