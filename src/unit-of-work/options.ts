@@ -31,12 +31,12 @@ export interface UnitOfWorkOptions<Em = EntityManager> {
   /** The poll interval during `busyWait`. @default '1s' */
   readonly busyCheckEvery?: Duration;
   /**
-   * `true` runs each unit of work in a new request context, with its caller's schema, filters and session context. A
-   * function does the same, and can select a tenant before it returns `next()`, which runs the transaction. If it throws
-   * or omits `next()`, the message fails. It isn't called for a duplicate or a nested `execute()`.
-   * @default false, with one warning if a caller has selected a tenant
+   * Runs around each unit of work, in a new request context with the caller's schema, filters and session context. It can
+   * select a message's tenant before it returns `next()`, which runs the transaction. If it throws or omits `next()`, the
+   * message fails. It isn't called for a duplicate or a nested `execute()`.
+   * @default none: a unit has its caller's tenant
    */
-  readonly requestContext?: boolean | RequestContextHook<Em>;
+  readonly requestContext?: RequestContextHook<Em>;
 }
 
 /** The first argument of the function `unitOfWork.requestContext`. */
@@ -60,7 +60,7 @@ export interface ResolvedUnitOfWorkOptions<Em = EntityManager> {
   readonly retry: ResolvedRetryPolicy;
   readonly busyWaitMs: number;
   readonly busyCheckEveryMs: number;
-  readonly requestContext: boolean | RequestContextHook<Em> | undefined;
+  readonly requestContext: RequestContextHook<Em> | undefined;
 }
 
 const knownOptions: ReadonlyArray<keyof UnitOfWorkOptions> = [
@@ -78,8 +78,10 @@ export function resolveUnitOfWorkOptions<Em>(options: UnitOfWorkOptions<Em> = {}
     busyCheckEvery = '1s',
     requestContext,
   } = options;
-  if (!['undefined', 'boolean', 'function'].includes(typeof requestContext)) {
-    throw new InvalidOptionError('unitOfWork.requestContext', 'be a boolean or a function', requestContext);
+  if (requestContext !== undefined && typeof requestContext !== 'function') {
+    throw new InvalidOptionError('unitOfWork.requestContext', 'be a function, or be omitted', requestContext, {
+      advice: "A unit of work always has its caller's tenant. To reach all tenants, call it outside the request.",
+    });
   }
 
   return Object.freeze({

@@ -112,8 +112,8 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
     expect([log, moduleLog].map(each => each.troubles.includes('message_rejected'))).toEqual([hasLogger, !hasLogger]);
   });
 
-  test("with `requestContext`, messages don't inherit the tenant of the request that started their consumer", async () => {
-    const jobs = new Jobs({ orm: world.orm, logger: log, unitOfWork: { requestContext: true } });
+  test("messages don't inherit the tenant of the request that started their consumer", async () => {
+    const jobs = new Jobs({ orm: world.orm, logger: log });
     const seen: unknown[] = [];
     const record = async () => void seen.push(world.orm.em.getFilterParams('tenant'));
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { Job, jobEntities, Jobs } from '../../src/index.ts';
-import { countIn, mail, onMetadata, runBoth } from '../adapter/tables/schemas.ts';
+import { countIn, mail, onMetadata, runBoth, tablesPerTenant } from '../adapter/tables/schemas.ts';
 import { hostWithList } from '../migrations/host.ts';
 import { createUser } from '../support/mysql.ts';
 import {
@@ -107,6 +107,8 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
   });
 
   describe('a schema is a database', () => {
+    const perTenant = () => openOrm(driver, jobEntities, { dbName: dbNameOf(orm), ...tablesPerTenant });
+
     test.each<[string, (schema: string) => OrmOptions]>([
       ['the configuration', schema => ({ schema })],
       ['the entities', schema => onMetadata(meta => (meta.schema = schema))],
@@ -125,7 +127,7 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
 
     test("a `Jobs` on a tenant's fork runs what is staged for that tenant", async () => {
       const schema = await otherDatabase();
-      const fork = orm.em.fork({ schema });
+      const fork = (await perTenant()).em.fork({ schema });
 
       expect(await runBoth(new Jobs({ orm: { em: fork } }), fork)).toEqual(['succeeded', 'succeeded']);
       expect(await countIn(orm, dbNameOf(orm), schema)).toEqual([0, 2]);
@@ -133,9 +135,10 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
 
     test('a transaction stages jobs in the schema that it reads them from', async () => {
       const schema = await otherDatabase();
-      const jobs = new Jobs({ orm });
+      const host = await perTenant();
+      const jobs = new Jobs({ orm: host });
 
-      const found = await orm.em.fork({ schema }).transactional(async em => {
+      const found = await host.em.fork({ schema }).transactional(async em => {
         await jobs.stage(em, mail.create({}));
         return em.count(Job, {});
       });

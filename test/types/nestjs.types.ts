@@ -15,6 +15,7 @@ void testing.get<Jobs<EntityManager>>(Jobs).unitOfWork.consume(message, 'shop', 
 // @ts-expect-error without a type argument, the unit has the EntityManager of @mikro-orm/core
 void injected.unitOfWork.consume(message, 'shop', unit => handle(unit));
 
+// @ts-expect-error a unit always has its caller's tenant
 JobsModule.forRoot({ unitOfWork: { requestContext: true } });
 JobsModule.forRoot({
   unitOfWork: {

@@ -263,8 +263,8 @@ forEachDriver(driver => {
     expect([await app.amounts(), calls, app.events]).toEqual(['x3 y2', batches, events]);
   });
 
-  test("with `requestContext: true`, all batches have the caller's tenant at the time of the call", async () => {
-    const { unitOfWork } = app.jobs({ unitOfWork: { requestContext: true } });
+  test("all batches have the caller's tenant at the time of the call", async () => {
+    const { unitOfWork } = app.jobs();
     await RequestContext.create(app.em, () => {
       app.select('x');
       const results = unitOfWork.consumeBatch(ofTenants, 'billing', chargeEach, { size: 2 });

@@ -3,7 +3,7 @@ import { RequestContext } from '@mikro-orm/core';
 import { jobEntities } from '../../src/entities/index.ts';
 import { createOrm, dropOrm } from '../support/orm.ts';
 
-test("a broker's messages don't inherit the tenant of the request in which the library was loaded", async () => {
+test("a broker's messages don't inherit the tenant of a request that loaded the library or woke the consumer", async () => {
   const orm = await createOrm('sqlite', [...jobEntities]);
   const asTenant = <T>(id: string, work: () => T) =>
     RequestContext.create(orm.em, () => {
@@ -13,7 +13,7 @@ test("a broker's messages don't inherit the tenant of the request in which the l
   const { Jobs } = await asTenant('loader', () => import('../../src/jobs.ts'));
   const { runDetached } = await import('../../src/core/loops/async-context.ts');
   const { BrokerInbox } = await import('../../src/unit-of-work/broker-inbox.ts');
-  const jobs = new Jobs({ orm, unitOfWork: { requestContext: true } });
+  const jobs = new Jobs({ orm });
   const inbox = new BrokerInbox(jobs, {
     consumer: 'billing',
     stopping: new AbortController().signal,
@@ -27,9 +27,9 @@ test("a broker's messages don't inherit the tenant of the request in which the l
     );
 
   await runDetached(() => deliver('1'));
-  await runDetached(() => asTenant('wrapper', () => deliver('2')));
+  await runDetached(() => asTenant('waker', () => deliver('2')));
   await dropOrm(orm);
 
   expect(runDetached(() => orm.em.getFilterParams('tenant'))).toEqual({ id: 'loader' });
-  expect(seen).toEqual([undefined, { id: 'wrapper' }]);
+  expect(seen).toEqual([undefined, undefined]);
 });

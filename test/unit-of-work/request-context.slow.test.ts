@@ -1,8 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
 import { RequestContext, type TransactionEventArgs } from '@mikro-orm/core';
-import { Jobs, PermanentError, type ExecutorOptions, type UnitOfWorkOptions } from '../../src/index.ts';
+import { Jobs, PermanentError, type ExecutorOptions, type Unit, type UnitOfWorkOptions } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
+import { brokerCall } from '../../src/unit-of-work/broker-call.ts';
+import { followTenants } from '../adapter/tables/schemas.ts';
 import { forEachDriver, mikroOrmMajor } from '../support/orm.ts';
 import { fail, plainJob, useApplication, workflow, type Application } from './application.ts';
 import { aMessage, Payment, receiptOf, stored, type Em } from './world.ts';
@@ -56,27 +58,6 @@ forEachDriver(driver => {
   ] as const;
 
   describe('without `requestContext`', () => {
-    test.each([...selections, ['schema', (id: string): void => void (app.em.schema = id)]] as const)(
-      "a unit drops its caller's %s, and warns once",
-      async (_, select) => {
-        const jobs = app.jobs();
-        await inRequestOfX(() => consume(jobs), select);
-        expect(app.events).toEqual(['context_not_inherited']);
-        await inRequestOfX(() => jobs.unitOfWork.execute(app.chargeFee), select);
-
-        expect(await app.amounts()).toBe('x2 y2');
-        expect(app.events).toEqual(['context_not_inherited']);
-      },
-    );
-
-    test('a request without a tenant causes no warning, and neither does `false`', async () => {
-      await RequestContext.create(app.em, () => app.jobs().unitOfWork.execute(app.chargeFee));
-      await inRequestOfX(() => consume(withOption(false)));
-
-      expect(await app.amounts()).toBe('x2 y2');
-      expect(app.events).toEqual([]);
-    });
-
     test("options of the type `UnitOfWorkOptions` leave `unit.em` with its driver's type", async () => {
       const options: UnitOfWorkOptions = { lease: '1m' };
       const { unitOfWork } = new Jobs({ orm: app.orm, unitOfWork: options });
@@ -99,6 +80,19 @@ forEachDriver(driver => {
       expect(await app.amounts()).toBe('audit1 x0 y0 z1');
     });
 
+    test('a service with `@EnsureRequestContext()` that outlives the commit writes as the same tenant', async () => {
+      const resumed = Promise.withResolvers<void>();
+      let late!: Promise<void>;
+      await consume(app.jobs(), async () => {
+        app.select('x');
+        late = resumed.promise.then(() => app.decorated('EnsureRequestContext', app.chargeFee));
+      });
+      resumed.resolve();
+      await late;
+
+      expect(await app.amounts()).toBe('x1 y0');
+    });
+
     test('`@EnsureRequestContext()` still gets a context of its own after the commit', async () => {
       const afterTransactionCommit = () => app.decorated('EnsureRequestContext', app.chargeFee);
       await app
@@ -109,17 +103,27 @@ forEachDriver(driver => {
     });
   });
 
-  describe('with `requestContext: true`', () => {
+  describe.each<[string, Option]>([
+    ['without a function', undefined],
+    ['with a function', (_, next) => next()],
+  ])('%s', (_, option) => {
     test.each(selections)("a unit inherits its caller's %s", async (_, select) => {
-      await inRequestOfX(() => consume(withOption(true)), select);
-      await inRequestOfX(() => withOption(true).unitOfWork.execute(app.chargeFee), select);
+      await inRequestOfX(() => consume(withOption(option)), select);
+      await inRequestOfX(() => withOption(option).unitOfWork.execute(app.chargeFee), select);
 
       expect(await app.amounts()).toBe('x2 y0');
       expect(app.events).toEqual([]);
     });
 
+    test("a broker consumer's unit has no tenant, in whichever request it runs", async () => {
+      const { unitOfWork } = withOption(option);
+      await inRequestOfX(() => unitOfWork.consume(aMessage(), 'billing', app.chargeFee, { [brokerCall]: {} } as never));
+
+      expect(await app.amounts()).toBe('x1 y1');
+    });
+
     test('a unit takes the tenant that was selected at its call', async () => {
-      const jobs = withOption(true);
+      const jobs = withOption(option);
       const consumeAs = (tenant: string, index: number) => {
         app.select(tenant);
         return consume(jobs, app.chargeFee, `m-${index}`);
@@ -132,7 +136,7 @@ forEachDriver(driver => {
     test("a unit neither flushes its caller's entities nor changes its tenant", async () => {
       await inRequestOfX(async () => {
         app.em.persist(new Payment('z'));
-        await consume(withOption(true), async () => app.select('y'));
+        await consume(withOption(option), async () => app.select('y'));
 
         expect(app.em.getFilterParams('tenant')).toEqual({ id: 'x' });
       });
@@ -142,32 +146,39 @@ forEachDriver(driver => {
   });
 
   describe('with a fork in place of the ORM', () => {
-    const onFork = (requestContext: Option, schema?: string) =>
-      app.jobs({ orm: { em: app.em.fork({ schema }) }, unitOfWork: { requestContext } });
+    const onFork = (id?: string) => {
+      const em = app.em.fork();
+      if (id !== undefined) em.setFilterParams('tenant', { id });
+      return app.jobs({ orm: { em } });
+    };
 
-    test.each([undefined, true])("a unit warns that it drops its caller's tenant (%s)", async option => {
-      const jobs = onFork(option);
+    test.each([undefined, 'x'])("a unit has its caller's tenant if the fork has %s", async id => {
+      const jobs = onFork(id);
       await inRequestOfX(() => consume(jobs));
 
-      expect(await app.amounts()).toBe('x1 y1');
-      expect(app.events).toEqual(['context_not_inherited']);
+      expect(await app.amounts()).toBe('x1 y0');
     });
 
-    if (driver === 'postgresql') {
-      test("a request without a tenant gets the fork's schema, and no warning", async () => {
-        const { unitOfWork } = onFork(true, 'public');
+    test("a unit has the fork's tenant if its caller has none", async () => {
+      const jobs = onFork('y');
+      await RequestContext.create(app.em, () => consume(jobs));
 
-        expect(await RequestContext.create(app.em, () => unitOfWork.execute(async () => app.em.schema))).toBe('public');
-        expect(app.events).toEqual([]);
-      });
-    }
+      expect(await app.amounts()).toBe('x0 y1');
+    });
+
+    test('a unit is refused if the fork and its caller have different tenants', async () => {
+      const jobs = onFork('y');
+
+      await expect(inRequestOfX(() => consume(jobs))).rejects.toThrow("can't have both");
+      expect(await app.amounts()).toBe('x0 y0');
+    });
   });
 
   describe('with `allowGlobalContext`', () => {
     const script = useApplication(driver, { allowGlobalContext: true });
 
     test('a unit takes the tenant that the global EntityManager had at its call', async () => {
-      const jobs = script.jobs({ unitOfWork: { requestContext: true } });
+      const jobs = script.jobs();
       const consumeAs = (tenant: string, index: number) => {
         script.select(tenant);
         return consume(jobs, script.chargeFee, `m-${index}`);
@@ -247,7 +258,7 @@ forEachDriver(driver => {
       expect(await app.amounts()).toBe('x2 y2');
     });
 
-    test.each(['true', null, {}])('must not be %j', value => {
+    test.each([true, false, null, {}])('must not be %j', value => {
       expect(() => withOption(value as never)).toThrow('`unitOfWork.requestContext`');
     });
   });
@@ -292,18 +303,34 @@ forEachDriver(driver => {
       expect(await amounts()).toEqual(['x2 y1', 'x2 y1']);
     });
 
+    test("a broker consumer's unit has no tenant in the other ORM either", async () => {
+      await inRequest(() => {
+        selectInBoth('x');
+        return jobsOfBoth(undefined).unitOfWork.consume(aMessage(), 'billing', chargeBoth, {
+          [brokerCall]: {},
+        } as never);
+      });
+
+      expect(await amounts()).toEqual(['x1 y1', 'x1 y1']);
+    });
+
     test("a unit stays in the other ORM's open transaction", async () => {
-      const outer = inRequest(() => other.em.transactional(() => consume(jobsOfBoth(true), chargeBoth).then(fail)));
+      const outer = inRequest(() =>
+        other.em.transactional(() => consume(jobsOfBoth(undefined), chargeBoth).then(fail)),
+      );
 
       await expect(outer).rejects.toThrow('planned');
       expect(await amounts()).toEqual(['x1 y1', 'x0 y0']);
     });
 
-    test.each([undefined, true])("the other ORM's transaction doesn't leave the unit (%s)", async option => {
-      await consume(jobsOfBoth(option), () => other.em.transactional(chargeBoth).then(fail));
+    test.each<Option>([undefined, (_, next) => next()])(
+      "the other ORM's transaction doesn't leave the unit (%s)",
+      async option => {
+        await consume(jobsOfBoth(option), () => other.em.transactional(chargeBoth).then(fail));
 
-      expect(await amounts()).toEqual(['x0 y0', 'x1 y1']);
-    });
+        expect(await amounts()).toEqual(['x0 y0', 'x1 y1']);
+      },
+    );
 
     const inFlushHook = async (em: Em) =>
       em.getEventManager().registerSubscriber({ afterFlush: chargeBoth }) as undefined;
@@ -325,7 +352,7 @@ forEachDriver(driver => {
         jobs => jobs.handler(workflow, job => job.step('step', () => jobs.unitOfWork.execute(chargeBoth))),
       ],
     ])("%s keeps the tenant that a job's middleware has selected", async (_, handlerOf) => {
-      const jobs = jobsOfBoth(true);
+      const jobs = jobsOfBoth(undefined);
       await jobs.submit([plainJob, workflow].map(each => each.create({}, { scope: 'x' })));
       const middleware: ExecutorOptions<Em>['middleware'] = [
         (job, next) => {
@@ -352,21 +379,43 @@ forEachDriver(driver => {
   });
 
   if (driver === 'postgresql') {
-    test("`jobs.outbox.add()` writes to the tenant's outbox, even if the unit holds its key", async () => {
-      await app.sql(
-        'create schema x; create table x.durable_outbox_message (like durable_outbox_message including all)',
-      );
-      const jobs = withOption(({ em }, next) => {
-        em.schema = 'x';
-        return next();
-      });
-      await jobs.unitOfWork.execute(async ({ em, outbox }) => {
-        outbox.add(aMessage({ id: 'shared' }), { key: 'k' });
-        await jobs.outbox.add(em, aMessage({ id: 'own' }), { key: 'k' });
-      });
+    test("a unit has its caller's schema, and its jobs and messages stay in the library's tables", async () => {
+      await app.sql("create schema x; create table x.payment as select * from payment where id = 'x'");
+      const jobs = app.jobs();
+      const work = async ({ em, stage }: Unit<Em>) => {
+        await app.chargeFee();
+        await stage(plainJob.create({}));
+        await jobs.outbox.add(em, aMessage());
+      };
+      await RequestContext.create(app.em, () => jobs.unitOfWork.execute(work), { schema: 'x' });
 
-      expect((await stored(app)).outbox).toEqual(['shared']);
-      expect(await app.sql('select id from x.durable_outbox_message')).toEqual([{ id: 'own' }]);
+      const rows = await stored(app);
+      expect([await app.amounts(), await app.amounts('x.payment'), rows.jobs.length, rows.outbox.length]).toEqual([
+        'x0 y0',
+        'x1',
+        1,
+        1,
+      ]);
+    });
+
+    describe('with job tables for each tenant', () => {
+      const shop = useApplication(driver);
+
+      test("`jobs.outbox.add()` writes to the tenant's outbox, even if the unit holds its key", async () => {
+        await shop.sql(
+          'create schema x; create table x.durable_outbox_message (like durable_outbox_message including all)',
+        );
+        followTenants(shop.orm);
+        const jobs = shop.jobs();
+        await jobs.unitOfWork.execute(async ({ em, outbox }) => {
+          em.schema = 'x';
+          outbox.add(aMessage({ id: 'shared' }), { key: 'k' });
+          await jobs.outbox.add(em, aMessage({ id: 'own' }), { key: 'k' });
+        });
+
+        expect((await stored(shop)).outbox).toEqual(['shared']);
+        expect(await shop.sql('select id from x.durable_outbox_message')).toEqual([{ id: 'own' }]);
+      });
     });
 
     describe("with a `search_path` from the function's async context", () => {

@@ -41,7 +41,7 @@ forEachDriver(driver => {
   let instances: Record<'plain' | 'withContext', Jobs<Em>>;
 
   beforeAll(() => {
-    instances = { plain: app.jobs(), withContext: app.jobs({ unitOfWork: { requestContext: true } }) };
+    instances = { plain: app.jobs(), withContext: app.jobs({ unitOfWork: { requestContext: (_, next) => next() } }) };
   });
 
   const find = (options = {}) => app.em.findOneOrFail(Payment, 'x', options);

@@ -7,6 +7,7 @@ import { forEachDriver } from '../support/orm.ts';
 import { forSeeds } from '../support/property.ts';
 import { fail, ignorePlanned, plainJob, useApplication, workflow } from './application.ts';
 import { aMessage, outboxOf, Payment, stored, type Em } from './world.ts';
+import { followTenants } from '../adapter/tables/schemas.ts';
 
 const book = defineJob()({ name: 'book', limit: { key: () => 'account', ordered: true } });
 const paid = defineMessage()({ name: 'paid', key: () => 'account', subscribers: [book] });
@@ -300,6 +301,7 @@ forEachDriver(driver => {
 
     if (driver === 'postgresql') {
       test('a job goes to the schema that was selected when its message was added', async () => {
+        followTenants(app.orm);
         await app.sql('create schema x; create table x.durable_job (like durable_job including all)');
         await execute(async ({ em, outbox }) => {
           outbox.add(noted.create({}, { id: 'shared' }));

@@ -14,7 +14,7 @@ import { WatchedCalls } from '../silence/watched-calls.ts';
 import { isTransient } from '../sql/database-errors.ts';
 import type { DatabaseSetup, SessionTransaction, SqlDialect } from '../sql/dialect.ts';
 import { runnerOf, sql, type Command, type Run } from '../sql/statement.ts';
-import type { Tables } from '../sql/tables.ts';
+import { assertTablesFollow, type Tables } from '../sql/tables.ts';
 import { OpenCalls } from './open-calls.ts';
 import { PostgresqlPreparedStatements } from './postgresql-prepared-statements.ts';
 import type { PreparedStatements } from './prepared-statements.ts';
@@ -58,6 +58,7 @@ export class OwnConnections {
     logger?: Logger,
     allowsSharing?: boolean,
   ) {
+    assertTablesFollow(em);
     this.em = em;
     this.dialect = dialect;
     this.prepared = prepared;

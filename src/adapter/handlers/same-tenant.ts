@@ -12,11 +12,23 @@ export function haveSameTenant(first: Fork, second: Fork): boolean {
   return isDeepStrictEqual(tenantOf(first), tenantOf(second));
 }
 
-function tenantOf(em: Fork): unknown {
-  const added = filtersOf(em);
-  const names = [...declaredFiltersOf(em), ...added.flatMap(each => Object.keys(each))];
+/** Whether `em` has everything that `other` has selected. */
+export function includesTenant(em: Fork, other: Fork): boolean {
+  const settings = tenantOf(em);
+  return [...tenantOf(other)].every(([name, value]) => isDeepStrictEqual(settings.get(name), value));
+}
 
-  return [em.schema, em.getSessionContext?.(), added, names.map(name => em.getFilterParams(name))];
+function tenantOf(em: Fork): Map<string, unknown> {
+  const added = filtersOf(em).flatMap(each => Object.entries<unknown>({ ...each }));
+  const names = [...declaredFiltersOf(em), ...added.map(([name]) => name)];
+  const settings: Array<[string, unknown]> = [
+    ['schema', em.schema],
+    ['session', em.getSessionContext?.()],
+    ...added.map(([name, filter]): [string, unknown] => [`filter ${name}`, filter]),
+    ...names.map((name): [string, unknown] => [`parameters ${name}`, em.getFilterParams(name)]),
+  ];
+
+  return new Map(settings.filter(([, value]) => value !== undefined));
 }
 
 function declaredFiltersOf(em: EntityManager): readonly string[] {

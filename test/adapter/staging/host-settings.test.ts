@@ -13,6 +13,7 @@ import { aSubmission, someSubmissions } from '../../support/builders.ts';
 import { closeOrm, dbNameOf, dropOrm, forEachDriver, postgresUrl, type TestOrm } from '../../support/orm.ts';
 import { createHost, idsIn, jobIds, openHost, sentDuring, untilBlocked, type Host, type HostOptions } from './host.ts';
 import { orderSchema } from './order.ts';
+import { followTenants } from '../tables/schemas.ts';
 
 /** Everything that stage and submit do, once each. */
 async function useBoth({ orm, jobs }: Host): Promise<unknown[]> {
@@ -142,6 +143,7 @@ forEachDriver(driver => {
 
     test('stage() writes to the schema of the EntityManager that it is given', async () => {
       const host = await createHost(driver);
+      followTenants(host.orm);
       for (const schema of ['tenant_a', 'tenant_b']) {
         await host.orm.em.execute(`create schema ${schema}`);
         await host.orm.em.execute(`create table ${schema}.durable_job (like durable_job including all)`);
@@ -161,6 +163,7 @@ forEachDriver(driver => {
 
     test("waiting jobs in an EntityManager's own schema are resolved there after the commit", async () => {
       const host = await createHost(driver);
+      followTenants(host.orm);
       await host.orm.em.execute('create schema tenant_a');
       for (const table of ['durable_job', 'durable_job_attempt', 'durable_job_dependency']) {
         await host.orm.em.execute(`create table tenant_a.${table} (like ${table} including all)`);

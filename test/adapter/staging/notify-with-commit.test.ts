@@ -22,6 +22,7 @@ import {
   type TestOrm,
 } from '../../support/orm.ts';
 import { until } from '../../support/until.ts';
+import { tablesPerTenant } from '../tables/schemas.ts';
 
 const step = defineJob<object>()({ name: 'step' });
 const channel = `durable_job_${sha256('"public"."durable_job"').slice(0, 16)}`;
@@ -323,7 +324,7 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s', () => 
   });
 
   test('the jobs of two schemas and of two Jobs instances in one transaction are each announced once', async () => {
-    const app = await application();
+    const app = await application({ orm: tablesPerTenant });
     const second = new Jobs({ orm: app.orm, logger: app.log });
     await second.submit(step.create({}, { queue: 'warm-up' }));
     await observer.query('create schema tenant; create table tenant.durable_job (like durable_job including all)');

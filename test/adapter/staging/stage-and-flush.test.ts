@@ -162,7 +162,7 @@ forEachDriver(driver => {
     }
 
     if (driver === 'postgresql') {
-      test("jobs go to the EntityManager's schema, with or without changes", async () => {
+      test("jobs stay in their own tables under a tenant's schema, with or without changes", async () => {
         const em = host.orm.em.fork({ schema: 'tenant' });
         await em.execute('create schema tenant');
         for (const table of ['order_', 'durable_job']) {
@@ -171,8 +171,8 @@ forEachDriver(driver => {
         await place(em, 'a');
         await host.jobs.stageAndFlush(em, job('b'));
 
-        expect(await idsIn(host.orm, 'tenant.durable_job')).toEqual(['a', 'b']);
-        expect(await stored()).toEqual(nothing);
+        expect(await idsIn(host.orm, 'tenant.order_')).toEqual(['a']);
+        expect(await idsIn(host.orm, 'public.durable_job')).toEqual(['a', 'b']);
       });
     }
   });

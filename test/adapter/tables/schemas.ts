@@ -25,6 +25,15 @@ export function onMetadata(change: (meta: EntityMetadata) => void): OrmOptions {
   return { discovery: { onMetadata: meta => void (meta.tableName?.startsWith('durable_') && change(meta)) } };
 }
 
+export const tablesPerTenant = onMetadata(meta => (meta.schema = '*'));
+
+/** Like `tablesPerTenant`, for an ORM whose tables exist: with that option, it wouldn't create them. */
+export function followTenants(orm: Pick<TestOrm, 'em'>): void {
+  for (const meta of orm.em.getMetadata()) {
+    if (meta.tableName?.startsWith('durable_')) meta.schema = '*';
+  }
+}
+
 /** Migrates each schema with its own ORM, as an application might. */
 export async function createTablesIn(orm: TestOrm, schema: string): Promise<void> {
   await createTables(await openOrm('postgresql', jobEntities, { dbName: dbNameOf(orm), schema }));

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { jobEntities, Jobs } from '../../../src/index.ts';
 import { aClaim, aSubmission, sendMail } from '../../support/builders.ts';
 import { createOrm, dbNameOf, dropOrm, forEachDriver, isMysql, openOrm, type TestOrm } from '../../support/orm.ts';
+import { tablesPerTenant } from './schemas.ts';
 
 const logger = { info() {}, warn() {}, error() {} };
 const message = { id: 'm', name: 'placed', version: '1', content: '{}' };
@@ -46,8 +47,9 @@ forEachDriver(driver => {
   });
 
   test("the error of stage() names the fork's schema", async () => {
-    const jobs = new Jobs({ orm, logger });
-    const staged = orm.em.fork({ schema }).transactional(em => jobs.stage(em, aSubmission()));
+    const other = await openOrm(driver, jobEntities, { dbName: dbNameOf(orm), ...tablesPerTenant });
+    const jobs = new Jobs({ orm: other, logger });
+    const staged = other.em.fork({ schema }).transactional(em => jobs.stage(em, aSubmission()));
 
     await expect(staged).rejects.toMatchObject(inSchema);
   });

@@ -5,7 +5,7 @@ import { defineJob } from '../../../src/core/job/define-job.ts';
 import { InboxMessage, Job, jobEntities } from '../../../src/entities/index.ts';
 import { Jobs } from '../../../src/jobs.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../../support/orm.ts';
-import { countIn, createTablesIn, mail, runBoth } from './schemas.ts';
+import { countIn, createTablesIn, mail, runBoth, tablesPerTenant } from './schemas.ts';
 
 const report = defineJob()({ name: 'report' });
 const tenants = ['tenant_a', 'tenant_b'];
@@ -41,6 +41,26 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
 
     expect(await runBoth(jobs, fork)).toEqual(['succeeded', 'succeeded']);
     expect(await countIn(orm, 'public', ...tenants)).toEqual([0, 2, 0]);
+  });
+
+  test("tables without a schema don't follow a tenant, even if it has a copy of them", async () => {
+    await createTenants({});
+    const jobs = new Jobs({ orm, notifications: false });
+    const em = orm.em.fork({ schema: 'tenant_a' });
+
+    expect(await runBoth(jobs, em)).toEqual(['succeeded', 'succeeded']);
+    await jobs.outbox.addAndFlush(em, { id: 'm-1', name: 'paid', version: '1', content: '{}' });
+
+    expect(await countIn(orm, 'public', ...tenants)).toEqual([2, 0, 0]);
+    expect(await em.execute('select id from public.durable_outbox_message')).toEqual([{ id: 'm-1' }]);
+  });
+
+  test("a `Jobs` on a tenant's fork is refused if the tables have no schema", async () => {
+    await createTenants({});
+    const onFork = (schema: string) => () => new Jobs({ orm: { em: orm.em.fork({ schema }) } });
+
+    expect(onFork('tenant_a')).toThrow("set their `meta.schema` to '*'");
+    expect(onFork('public')).not.toThrow();
   });
 
   test('the jobs of a dedupe key are merged in the schema that they were staged in', async () => {
@@ -139,9 +159,9 @@ describe.each(drivers.filter(driver => driver === 'postgresql'))('on %s, with a 
   });
 });
 
-async function createTenants(): Promise<void> {
-  orm = await createOrm('postgresql', jobEntities);
-  for (const schema of tenants) await createTablesIn(orm, schema);
+async function createTenants(options = tablesPerTenant): Promise<void> {
+  orm = await createOrm('postgresql', jobEntities, { ...options, createSchema: false });
+  for (const schema of ['public', ...tenants]) await createTablesIn(orm, schema);
 }
 
 function inRequest<T>(schema: string, work: () => Promise<T>): Promise<T> {
