@@ -8,6 +8,7 @@ import { cancelJobIdIn, cancelRows, isCancelRow } from '../core/job/cancel-job.t
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
 import { schemaOf, type ResultOption } from '../core/job/result.ts';
 import { brokenRule, prepareValue } from '../core/job/stored-value.ts';
+import { SignalRefusedError } from '../core/job/signal-refused.ts';
 import { freeRoundOf, isRepeatedSignal, refuseSuffix, roundName, roundOf } from '../core/job/signal-rounds.ts';
 import type { AttemptSnapshot, JobSnapshot } from '../core/job/snapshot.ts';
 import type { SchemaInput } from '../core/job/standard-schema.ts';
@@ -44,15 +45,15 @@ import { hasUndefined, type KeylessEntity } from '../core/job/missing-id.ts';
 export interface StepControl {
   /**
    * Sends a job a signal, which its handler receives from `job.waitForSignal()`. A job accepts each name once, at any
-   * time after it was enqueued, and a failed job keeps the signal for its retry. Only the result `sent` changes
-   * anything, so it is safe to repeat the call. The job must have the definition's name; if its version differs,
-   * the job validates the value again, and discards one that its own schema rejects.
+   * time after it was enqueued. Repeating the call is safe, and returns `already_sent`. The job must have the definition's
+   * name. If its version differs and its own schema rejects the value, it waits with `workflow_unknown`.
    *
    * A name in `repeatedSignals` takes no suffix, and can be sent any number of times. Repeating such a call delivers its
-   * value again. The result is `timed_out` once a wait with `isLast` has timed out.
+   * value again.
    *
    * @param name a key of the definition's `signals`, with an optional suffix: `` `approved:${round}` ``
    * @param value validated and serialized like a payload. If omitted, it is null
+   * @throws SignalRefusedError if the signal reaches no workflow
    * @throws InvalidOptionError before any SQL, for an undeclared signal or an invalid id, name or value; also if the job
    *   has 1,000 unread signals, or its values would exceed 8 MB
    */
@@ -187,13 +188,13 @@ export async function sendNextRound(
     round = Math.max(round + 1, free.round);
     const next = { ...signal, name: roundName(signal.name, round, free.isNumberedByHand) };
     const outcome = await store.signal(key, next);
-    if (outcome !== 'already_sent' && outcome !== 'timed_out') {
+    if (outcome !== 'already_sent' && outcome !== 'conflict' && outcome !== 'timed_out') {
       return reportOutcome(outcome, events, key, next);
     }
   }
 }
 
-/** Stores a signal, and emits `signal_sent`. @throws InvalidOptionError if it would exceed a limit of the job */
+/** Stores a signal, and emits `signal_sent`. @throws SignalRefusedError; InvalidOptionError if it would exceed a limit of the job */
 export async function sendSignal(
   store: StepStore,
   events: EventEmitter,
@@ -210,11 +211,15 @@ function reportOutcome(outcome: SignalOutcome, events: EventEmitter, key: JobKey
   if (outcome === 'too_large') {
     throw tooLarge(key, signal);
   }
+  if (outcome !== 'sent' && outcome !== 'already_sent') {
+    const answer = outcome === 'last_round' || outcome === 'no_step_left' ? 'timed_out' : outcome;
+    throw new SignalRefusedError(key, signal.name, answer);
+  }
 
   if (outcome === 'sent' && events.isHeard) {
     events.emit({ event: 'signal_sent', ...key, name: signal.definition, signal: signal.name });
   }
-  return outcome === 'last_round' || outcome === 'no_step_left' ? 'timed_out' : outcome;
+  return outcome;
 }
 
 /** @throws InvalidOptionError unless the definition declares the signal, and the value matches its schema */

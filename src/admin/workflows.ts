@@ -7,6 +7,7 @@ import { callingAttempt } from '../core/job/calling-attempt.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { asOption, checkedId, checkedReason } from '../core/job/option-checks.ts';
 import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-rounds.ts';
+import { SignalRefusedError } from '../core/job/signal-refused.ts';
 import { checkedStepName, listedName, type SignalAnswer } from '../core/job/steps.ts';
 import { nextRound, timeLimited } from '../core/internal-api/keys.ts';
 import { batchOwners } from '../core/rules/workflow-members.ts';
@@ -35,7 +36,7 @@ export interface WorkflowControl {
    * and validates the value itself: if the schema rejects it, the job logs `signal_rejected` and keeps waiting.
    * Of a repeated signal it sends one exact round, named as in `steps()`, so it stays safe to repeat.
    *
-   * @throws InvalidOptionError for an invalid name or value
+   * @throws SignalRefusedError; InvalidOptionError for an invalid name or value
    */
   sendSignal(
     id: string,
@@ -72,7 +73,7 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
             : { name: checkedStepName('name', name), value: signalValueText(name, value, true) }),
         };
         const job = await control.get(id);
-        if (job === null) return 'not_found';
+        if (job === null) throw new SignalRefusedError({ scope, id }, name, 'not_found');
 
         const addressed: Signal = { definition: job.name, ...signal };
         if (nextRound in options && name === listedName(name) && (await freeRound(jobs, job, name)).repeats) {

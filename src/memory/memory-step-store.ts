@@ -105,11 +105,11 @@ export class MemoryStepStore implements StepStore {
   }
 
   async signal(key: JobKey, signal: Signal): Promise<SignalOutcome> {
-    const { definition, name, value, actor } = signal;
+    const { name, value, actor } = signal;
     const { jobs, steps } = this.#database;
     const wait = steps.get(key, name);
     const refusal =
-      signalRefusal(jobs.get(key), wait, definition) ??
+      signalRefusal(jobs.get(key), wait, signal) ??
       exceededLimit(usageOf(steps.of(key).filter(step => !isCancelRow(step))), value, wait !== undefined);
     if (refusal !== null) {
       return refusal;

@@ -3,6 +3,7 @@ import { defineJob, defineWorkflow, jobEntities, Jobs } from '../../src/index.ts
 import { testJobs } from '../../src/testing/index.ts';
 import { createOrm, dbNameOf, dropOrm, mikroOrmMajor, openOrm, type OrmOptions, type TestOrm } from '../support/orm.ts';
 import { until } from '../support/until.ts';
+import { refusedAnswer } from '../support/refused-signal.ts';
 
 type Em = TestOrm['em'];
 
@@ -80,7 +81,7 @@ test('signal() takes the write lock before it reads the job', async () => {
 
   await orm.em.fork().transactional(async em => {
     // A refused signal only reads, so no later write can have taken the lock.
-    expect(await jobs.in(em).signal(review, 'missing', 'approved')).toBe('not_found');
+    expect(await jobs.in(em).signal(review, 'missing', 'approved').catch(refusedAnswer)).toBe('not_found');
     await expect(increment(outside)).rejects.toThrow('database is locked');
   });
 });

@@ -16,6 +16,7 @@ import * as handlerErrors from '../../src/core/basics/handler-errors.ts';
 import * as message from '../../src/core/messages/message.ts';
 import * as middleware from '../../src/core/attempts/middleware.ts';
 import * as readOnlyEntity from '../../src/entities/read-only-entity.ts';
+import * as signalRefused from '../../src/core/job/signal-refused.ts';
 import * as stepFailures from '../../src/core/job/step-failures.ts';
 import * as stepError from '../../src/core/job/steps.ts';
 import * as result from '../../src/core/job/result.ts';
@@ -34,6 +35,7 @@ const modules = {
   ...handlerErrors,
   ...result,
   ...stepError,
+  ...signalRefused,
   ...stepFailures,
   ...message,
   ...middleware,
@@ -89,6 +91,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new readOnlyEntity.ReadOnlyEntityError('DurableJob'), 'READ_ONLY_ENTITY', /DurableJob is read-only/],
   [new result.NoResultError(key, 'failed', 'its state is failed'), 'NO_RESULT', /"order-1" in scope "acme" has no result: its state is failed/],
   [new stepFailures.StepFailedError('charge', 3, cause), 'STEP_FAILED', /^The step "charge" failed: /],
+  [new signalRefused.SignalRefusedError(key, 'paid:ann', 'timed_out'), 'SIGNAL_REFUSED', /^The signal "paid" was not sent: job "order-1" in scope "acme" has stopped waiting/],
   [new stepError.StepError('charge', 'List it in `steps`.'), 'STEP', /^List it in `steps`\.$/],
   [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme": it does not exist/],
   [new rabbitmqList.MissingPackageError('amqplib', { cause }), 'MISSING_PACKAGE', /requires the package amqplib.* npm install amqplib/],

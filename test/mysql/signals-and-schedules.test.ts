@@ -8,6 +8,7 @@ import { isMysql } from '../support/orm.ts';
 import { until } from '../support/until.ts';
 import { aDay, fail, flow, given, hour, ignore, member } from '../features/steps/flow.ts';
 import { forEachDatabase, type Em, type StepWorld } from '../features/steps/support.ts';
+import { refusedAnswer } from '../support/refused-signal.ts';
 
 const daily = { cron: '0 9 * * *', job: member.create(1) };
 
@@ -31,7 +32,8 @@ function defineTests(world: StepWorld): void {
     }
   }
 
-  const send = (em: Em, name: 'go' | `go:${number}` = 'go') => world.jobs.in(em).signal(flow, 'j', name, 'ours');
+  const send = (em: Em, name: 'go' | `go:${number}` = 'go') =>
+    world.jobs.in(em).signal(flow, 'j', name, 'ours').catch(refusedAnswer);
   const isJobLocked = async () => {
     const lock = `select 1 from durable_job where scope_hash = ? and id = 'j' for update skip locked`;
     return (await world.orm.em.fork().execute(lock, [scopeHash('')])).length === 0;
@@ -83,7 +85,7 @@ function defineTests(world: StepWorld): void {
       const handler = await aWaiter();
       if (state === 'waits') await world.drain(handler);
 
-      expect(await after(() => world.jobs.signal(flow, 'j', 'go', 'theirs'), send)).toBe('already_sent');
+      expect(await after(() => world.jobs.signal(flow, 'j', 'go', 'theirs'), send)).toBe('conflict');
 
       await world.drain(handler);
       expect(received).toEqual(['theirs']);
@@ -148,7 +150,10 @@ function defineTests(world: StepWorld): void {
 
       expect(await after(async () => {}, sendAndLook)).toEqual(['sent', false]);
       expect(await after(async () => {}, sendAndLook)).toEqual(['already_sent', false]);
-      expect(await after(() => world.jobs.signal(flow, 'j', 'go:1'), sendAnother)).toEqual(['already_sent', false]);
+      expect(await after(() => world.jobs.signal(flow, 'j', 'go:1', 'ours'), sendAnother)).toEqual([
+        'already_sent',
+        false,
+      ]);
     });
 
     test('waits for the job before it locks a wait that has begun since, as a timeout does', async () => {

@@ -8,6 +8,7 @@ import { testJobs } from '../../src/testing/index.ts';
 import { latch } from '../executor/support/latch.ts';
 import { until } from '../support/until.ts';
 import { decorate, openShop, Payment } from './shop.ts';
+import { refusedAnswer } from '../support/refused-signal.ts';
 
 const shop = openShop();
 const fulfil = defineWorkflow<null, unknown>()({
@@ -171,7 +172,7 @@ test('a decorated method ends a repeated signal with `isLast`', async () => {
   await jobs.signal(chat, 'c', 'text', 'hello');
   await testJobs(jobs).drain({ handlers: handlersOf(module), throwErrors: true, replay: true });
 
-  expect([await jobs.signal(chat, 'c', 'text', 'late'), ...texts]).toEqual(['timed_out', 'hello']);
+  expect([await jobs.signal(chat, 'c', 'text', 'late').catch(refusedAnswer), ...texts]).toEqual(['timed_out', 'hello']);
   await jobs.cancel('c');
 });
 

@@ -138,6 +138,8 @@ export async function senders(em: PgEntityManager, round: number): Promise<void>
   expectType<SignalAnswer>()(await pg.signal(fulfil, 'a', 'approved', { by: 'ann' }));
   await pg.scope('s').signal(fulfil, 'a', `approved:${round}`, { by: 'ann', level: 2 });
   await pg.in(em).signal(fulfil, 'a', 'poked');
+  // @ts-expect-error: such a signal throws
+  void ((await pg.signal(fulfil, 'a', 'poked')) === 'timed_out');
   await new MemoryJobs().signal(onlySignals, 'a', 'go', [1]);
   expectType<StepSnapshot[]>()(await pg.in(em).steps('a', { payload: true }));
   await pg.resurrect('a', { redo: fulfil.steps });

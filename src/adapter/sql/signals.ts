@@ -10,7 +10,7 @@ import { unionAll } from './syntax.ts';
 import { columnsOf, type Nullable, type Numeric, type TableRow } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
-const recipientNames = ['name', 'version', 'state', 'created_at'] as const;
+const recipientNames = ['name', 'version', 'state', 'failure_reason', 'cancel_requested_at', 'created_at'] as const;
 
 export type RecipientRow = Selected<ReturnType<typeof readRecipientJob>> &
   Selected<ReturnType<typeof readStepUsage>> &
@@ -46,11 +46,10 @@ export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: St
   `;
 }
 
-/** Reads a job's step with this name. `step_value` only tells whether there is a value. */
+/** Reads a job's step with this name. */
 export function readSignalStep(t: Tables, isOfJob: Statement, name: string) {
-  return sql<{ step_kind: StepKind; step_state: StepState; step_total: Numeric; step_value: '' | null }>`
-    select s.kind as step_kind, s.state as step_state, s.total as step_total,
-           case when s.value is not null then '' end as step_value
+  return sql<{ step_kind: StepKind; step_state: StepState; step_total: Numeric; step_value: string | null }>`
+    select s.kind as step_kind, s.state as step_state, s.total as step_total, s.value as step_value
     from ${t.step} s where ${isOfJob} and s.name = ${name}
   `;
 }

@@ -3,7 +3,7 @@ import { stringifyJson } from '../../core/input/parse-json.ts';
 import { nextRound } from '../../core/internal-api/keys.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { redacted } from '../../admin/operator/redaction/secrets.ts';
-import type { JobDetails } from '../../index.ts';
+import { SignalRefusedError, type JobDetails } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { readText } from '../options/read-text.ts';
@@ -14,7 +14,8 @@ import { confirm } from './confirm.ts';
 
 const resultTexts = {
   sent: '✓ was sent the signal; `show` tells whether it accepted the value',
-  already_sent: 'has this signal already, and keeps the first value',
+  already_sent: 'has this signal already',
+  conflict: 'has this signal already, and keeps the first value',
   timed_out: 'has stopped waiting for this signal',
   finished: 'has finished',
   not_found: 'was not found',
@@ -47,7 +48,8 @@ export const signal: Command = {
     return changeByIds(
       { ...invocation, args: [id] },
       {
-        changeOne: (jobs, found, { actor }) => jobs.sendSignal(found, name, { value, actor, ...{ [nextRound]: true } }),
+        changeOne: (jobs, found, { actor }) =>
+          jobs.sendSignal(found, name, { value, actor, ...{ [nextRound]: true } }).catch(answerOf),
         resultTexts,
         // Only a custom `redact` function reads the job.
         valueText: job => redacted(stringifyJson(value), 'secrets', job as JobDetails).text,
@@ -56,6 +58,11 @@ export const signal: Command = {
     );
   },
 };
+
+function answerOf(error: unknown): SignalRefusedError['answer'] {
+  if (!(error instanceof SignalRefusedError)) throw error;
+  return error.answer;
+}
 
 async function valueOf(invocation: Invocation, json: string | undefined): Promise<unknown> {
   const files = invocation.values.list('file') ?? [];

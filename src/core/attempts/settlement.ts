@@ -14,6 +14,7 @@ import type { ResultSettlement } from '../contracts/store.ts';
 import type { FailureReason } from '../job/states.ts';
 import { isResultRef, resultRefRule, resultText, type ResultOption } from '../job/result.ts';
 import { retryDelayMs, type ResolvedRetryPolicy } from '../job/retry-policy.ts';
+import type { SignalRefusedError } from '../job/signal-refused.ts';
 import { isPermanentStepError } from '../job/steps.ts';
 
 /** How an attempt ended, as its executor saw it. */
@@ -255,6 +256,8 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'SAVEPOINT_CONFLICT':
       case 'STEP_FAILED':
         return { kind: 'permanent', ...(freesKey(error) && { freesKey: true }) };
+      case 'SIGNAL_REFUSED':
+        return (error as SignalRefusedError).answer === 'not_found' ? null : { kind: 'permanent' };
       case 'STEP':
         return isPermanentStepError(error) ? { kind: 'permanent' } : null;
       case 'INVALID_SUBMISSION':

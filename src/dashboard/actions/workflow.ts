@@ -1,6 +1,6 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { timeLimited } from '../../core/internal-api/keys.ts';
-import { InvalidOptionError, type JobDetails, type TimelineEntry } from '../../index.ts';
+import { InvalidOptionError, SignalRefusedError, type JobDetails, type TimelineEntry } from '../../index.ts';
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
@@ -19,7 +19,8 @@ export const signal: Action = {
     unchecked: successNotice(
       'The signal was sent. If its schema rejects the value, the job keeps waiting, and this page says why.',
     ),
-    already_sent: warningNotice('The job has this signal already, and keeps the first value.'),
+    already_sent: warningNotice('The job has this signal already.'),
+    conflict: warningNotice('The job has this signal already, and keeps the first value.'),
     timed_out: warningNotice('The job has stopped waiting for this signal.'),
     finished: warningNotice('The job has already finished.'),
     changed: warningNotice('The job has changed since you opened it. Nothing was sent.'),
@@ -54,6 +55,7 @@ export const signal: Action = {
       const answer = await jobs.sendSignal(id, step.name, { value, definition, actor: context.access.actor });
       return result(answer === 'sent' && definition === undefined ? 'unchecked' : answer);
     } catch (error) {
+      if (error instanceof SignalRefusedError) return result(error.answer);
       if (!(error instanceof InvalidOptionError)) throw error;
       // The message quotes the name, perhaps cut off within a secret, where redaction would miss it.
       return reject(error.message.replace(/(?<=signal|got) (['"`])(?:\\.|(?!\1)[^\\])*\1…?/, ''));

@@ -155,7 +155,7 @@ forEachDriver(driver => {
       expect(await stepsOf(on).history(attempt)).toMatchObject([{ state: 'sent', value: 'true' }]);
     });
 
-    test("makes a second sender's answer `already_sent`, whose transaction goes on", async () => {
+    test("makes a second sender's answer `conflict`, whose transaction goes on", async () => {
       const attempt = await aRunningJob(on);
       const [first, second] = [await openTransaction(on), await openTransaction(on)];
       await stepsOf(first).signal(attempt, approval);
@@ -164,14 +164,14 @@ forEachDriver(driver => {
       await untilBlocked(on.orm);
       await first.commit();
 
-      expect(await answer).toBe('already_sent');
+      expect(await answer).toBe('conflict');
       expect(await stepsOf(second).history(attempt)).toMatchObject([{ value: 'true' }]);
       await second.commit();
     });
 
     test('holds back the retry of a failed job, which would find its wait open', async () => {
       const attempt = await anArmedJob(on);
-      await on.store.settle([ended(attempt, 'failed')]);
+      await on.store.settle([ended(attempt, 'failed', { failureReason: 'attempts_exhausted' })]);
       const sender = await openTransaction(on);
       await stepsOf(sender).signal(attempt, approval);
 

@@ -2,11 +2,12 @@ import { afterEach, expect, test } from '@jest/globals';
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { systemClock } from '../../../src/core/basics/clock.ts';
-import { defineJob, defineWorkflow, type Jobs, type SignalAnswer } from '../../../src/index.ts';
+import { defineJob, defineWorkflow, type Jobs } from '../../../src/index.ts';
 import { turns } from '../../executor/support/latch.ts';
 import { forEachDriver } from '../../support/orm.ts';
 import { useSeveral } from './support/several.ts';
 import { eventually } from './support/wait.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 const waiter = defineWorkflow<number, unknown>()({ name: 'waiter', result: true, signals: { go: true } });
 const owner = defineWorkflow<number, unknown>()({ name: 'owner', result: true, steps: ['stage', 'members'] });
@@ -25,7 +26,7 @@ forEachDriver(driver => {
   afterEach(() => stop());
 
   test('no signal is lost that is sent while its job suspends', async () => {
-    const answers: Array<Promise<SignalAnswer>> = [];
+    const answers: Array<Promise<string>> = [];
     const handler = worker().jobs.handler(waiter, async job => {
       if (job.attempt === 1) answers[job.payload] = aimAtSuspension(job.payload).then(() => send(job.payload));
       return (await job.waitForSignal('go', { timeout: '1d' }))?.value;
@@ -39,7 +40,7 @@ forEachDriver(driver => {
 
   test('a signal that races the timeout is answered with `sent` only if the job receives it', async () => {
     const timeoutMs = 30;
-    const answers: Array<Promise<SignalAnswer>> = [];
+    const answers: Array<Promise<string>> = [];
     const last = numbers.length - 1;
     const handler = worker().jobs.handler(waiter, async job => {
       const n = job.payload;
@@ -75,12 +76,12 @@ forEachDriver(driver => {
   });
 
   /** Every second signal is sent in a transaction that stays open for a moment. */
-  function signal(n: number): Promise<SignalAnswer> {
+  function signal(n: number): Promise<string> {
     const { jobs, orm } = sender();
-    if (n % 2 === 0) return jobs.signal(waiter, `job-${n}`, 'go', n);
+    if (n % 2 === 0) return jobs.signal(waiter, `job-${n}`, 'go', n).catch(refusedAnswer);
 
     return orm.em.fork().transactional(async em => {
-      const answer = await jobs.in(em).signal(waiter, `job-${n}`, 'go', n);
+      const answer = await jobs.in(em).signal(waiter, `job-${n}`, 'go', n).catch(refusedAnswer);
       await turns(n % 7);
       return answer;
     });

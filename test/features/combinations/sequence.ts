@@ -14,6 +14,7 @@ import { reasonToSpare, violationsOf } from './invariants.ts';
 import { drawSubmission, drawTypes, type JobType } from './job-types.ts';
 import { Ledger, type Entry } from './ledger.ts';
 import { Worker, type Plan } from './worker.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 /** How often each operation is drawn, relative to the others. */
 const weights = {
@@ -203,7 +204,9 @@ export class Sequence {
     const { key, type, signals } = entry;
     const value = this.log.length;
     const answer = await this.#maybeInTransaction(em => {
-      return this.#control(key.scope, em).signal(type.definition as typeof flow, key.id, 'go', value);
+      return this.#control(key.scope, em)
+        .signal(type.definition as typeof flow, key.id, 'go', value)
+        .catch(refusedAnswer);
     });
     if (answer === 'sent') signals.push(value);
     if (type.rounds > 1) expect(answer).toBe('sent');

@@ -10,6 +10,7 @@ import {
 } from '../../../src/index.ts';
 import { testJobs, type TestKit } from '../../../src/testing/index.ts';
 import { forEachStore, openHost, type Host } from '../../faults/hostile/host.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 const review = defineWorkflow<string, unknown>()({
   name: 'review',
@@ -71,7 +72,8 @@ forEachStore(kind => {
 
     test('keeps the first value of a name, and emits one event without it', async () => {
       expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('sent');
-      expect(await jobs.signal(review, 'a', 'approved', { by: 'bob' })).toBe('already_sent');
+      expect(await jobs.signal(review, 'a', 'approved', { by: 'bob' }).catch(refusedAnswer)).toBe('conflict');
+      expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('already_sent');
 
       expect(await jobs.steps('a', { payload: true })).toMatchObject([{ state: 'sent', valueText: '{"by":"ann"}' }]);
       expect(sentEvents()).toEqual([{ event: 'signal_sent', scope: '', id: 'a', name: 'review', signal: 'approved' }]);
@@ -89,9 +91,11 @@ forEachStore(kind => {
     test('reaches a job of another version, but none of another name or scope', async () => {
       const signals = { poked: true } as const;
 
-      expect(await jobs.signal(review, 'missing', 'poked')).toBe('not_found');
-      expect(await jobs.scope('other').signal(review, 'a', 'poked')).toBe('not_found');
-      expect(await jobs.signal(defineWorkflow<null>()({ name: 'other', signals }), 'a', 'poked')).toBe('not_found');
+      expect(await jobs.signal(review, 'missing', 'poked').catch(refusedAnswer)).toBe('not_found');
+      expect(await jobs.scope('other').signal(review, 'a', 'poked').catch(refusedAnswer)).toBe('not_found');
+      expect(
+        await jobs.signal(defineWorkflow<null>()({ name: 'other', signals }), 'a', 'poked').catch(refusedAnswer),
+      ).toBe('not_found');
       expect(sentEvents()).toEqual([]);
       expect(await jobs.signal(defineWorkflow<null>()({ name: 'review', version: '2', signals }), 'a', 'poked')).toBe(
         'sent',
@@ -104,17 +108,44 @@ forEachStore(kind => {
       kit.clock.advance('1d');
       await drain(awaitApproval);
 
-      expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('timed_out');
-      expect(await jobs.signal(review, 'a', 'poked')).toBe('finished');
+      expect(await jobs.signal(review, 'a', 'approved', ann).catch(refusedAnswer)).toBe('timed_out');
+      expect(await jobs.signal(review, 'a', 'poked').catch(refusedAnswer)).toBe('finished');
       expect(sentEvents()).toEqual([]);
     });
 
-    test('to a failed job is kept for its retry', async () => {
+    test('is refused by a job that has given up, as a saga does after its compensation', async () => {
       await drain(() => Promise.reject(new PermanentError('declined')));
+
+      expect(await jobs.signal(review, 'a', 'approved', ann).catch(refusedAnswer)).toBe('finished');
+    });
+
+    test('is refused by a running job that is being cancelled', async () => {
+      let answer: unknown;
+      await drain(async () => {
+        await jobs.cancel('a');
+        answer = await jobs.signal(review, 'a', 'approved', ann).catch(refusedAnswer);
+      });
+
+      expect(answer).toBe('finished');
+    });
+
+    test('can be repeated after the job has read it and ended', async () => {
+      await jobs.signal(review, 'a', 'approved', ann);
+      await drain(awaitApproval);
+
+      expect(await jobs.get('a')).toMatchObject({ state: 'succeeded' });
+      expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('already_sent');
+    });
+
+    test('to a job that has run out of attempts is kept for its retry', async () => {
+      while ((await jobs.get('a'))!.state !== 'failed') {
+        await drain(() => Promise.reject(new Error('down')));
+        kit.clock.advance('1h');
+      }
 
       expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('sent');
       expect(await jobs.get('a')).toMatchObject({ state: 'failed' });
-      await jobs.retry('a');
+      await jobs.resurrect('a');
       await drain(awaitApproval);
 
       expect(await result()).toMatchObject({ value: ann });

@@ -138,23 +138,34 @@ forEachStore(world => {
     const v1 = defineWorkflow<null>()({ name: 'review', signals: { go: z.boolean() } });
     const v2 = defineWorkflow<null>()({ name: 'review', version: '2', signals: { go: true } });
 
-    test.each<[string, unknown, () => unknown, unknown]>([
-      ['is received if it fits', true, ignore, { value: true }],
-      ['can be corrected', {}, () => world.jobs.signal(v1, 'j', 'go', false), { value: false }],
-      ['leaves the timeout in force', {}, () => world.clock.advance(24 * hour), null],
-    ])('%s', async (_, value, afterwards, expected) => {
-      let received: unknown;
-      const handler = world.jobs.handler(v1, async job => void (received = await job.waitForSignal('go', aDay)));
+    const received: unknown[] = [];
+    const handlerOf = (definition: typeof v1) =>
+      world.jobs.handler(definition, async job => void received.push(await job.waitForSignal('go', aDay)));
+    const send = async (value: unknown) => {
+      received.length = 0;
       await world.jobs.submit(v1.create(null, { id: 'j' }));
-      if (when === 'during') await world.drain(handler);
+      if (when === 'during') await world.drain(handlerOf(v1));
 
       expect(await world.jobs.signal(v2, 'j', 'go', value)).toBe('sent');
-      await world.drain(handler);
-      await afterwards();
-      await world.drain(handler);
+      await world.drain(handlerOf(v1));
+    };
 
-      expect(received).toEqual(expected);
-      expect(world.log.troubles).toEqual(value === true ? [] : ['signal_rejected']);
+    test('is received if it fits', async () => {
+      await send(true);
+
+      expect([received, world.log.troubles]).toEqual([[{ value: true }], []]);
+    });
+
+    test("is kept beyond the timeout if it doesn't fit, until a deployed schema accepts it", async () => {
+      await send({ by: 'ann' });
+      world.clock.advance(25 * hour);
+      await world.drain(handlerOf(v1));
+      expect(received).toEqual([]);
+      expect(world.log.troubles).toContain('workflow_unknown');
+
+      world.clock.advance(hour);
+      await world.drain(handlerOf(defineWorkflow<null>()({ name: 'review', signals: { go: true } }) as never));
+      expect(received).toEqual([{ value: { by: 'ann' } }]);
     });
   });
 

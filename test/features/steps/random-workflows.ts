@@ -18,6 +18,7 @@ import { outlineOf, RandomWorkflow, type Unit } from './random-workflow.ts';
 import { differenceOf } from './shop-model.ts';
 import type { Em } from './support.ts';
 import { planned, reinserted, resetSections, sectionRows } from './workflow-model.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 const payload = { order: 17 };
 const undo = defineJob<typeof payload>()({ name: 'generated.undo' });
@@ -171,7 +172,7 @@ export class WorkflowChecker {
       const handler = this.#jobs.handler(definition, job => run.handle(job, () => this.#recover(id, job.attempt)));
       await this.#jobs.submit(definition.create(payload, { id }));
       await run.start({
-        signal: (name, value) => this.#jobs.signal(definition, id, name, value),
+        signal: (name, value) => this.#jobs.signal(definition, id, name, value).catch(refusedAnswer),
         // The second call must change nothing.
         cancel: () => this.#jobs.cancel(id).then(() => this.#jobs.cancel(id)),
       });

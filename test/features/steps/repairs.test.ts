@@ -4,6 +4,7 @@ import { defineJob, defineWorkflow, PermanentError, RetryAfterError } from '../.
 import { latch } from '../../executor/support/latch.ts';
 import { aDay, fail, flow, given, hour, ignore, member, tap } from './flow.ts';
 import { forEachStore, inMemory } from './support.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 forEachStore(world => {
   describe('`sendSignal()`', () => {
@@ -15,10 +16,10 @@ forEachStore(world => {
     test('validates with a definition, and is audited without the value', async () => {
       await waiting('audited');
       const send = (value: unknown) =>
-        world.jobs.sendSignal('audited', 'ok:1', { value, definition: review, actor: 'ops' });
+        world.jobs.sendSignal('audited', 'ok:1', { value, definition: review, actor: 'ops' }).catch(refusedAnswer);
 
       await expect(send('yes')).rejects.toMatchObject({ option: 'value' });
-      expect([await send(true), await send(false)]).toEqual(['sent', 'already_sent']);
+      expect([await send(true), await send(true), await send(false)]).toEqual(['sent', 'already_sent', 'conflict']);
 
       const { entries } = await world.jobs.admin.audit({ targets: ['audited'] });
       expect(entries.map(({ action, actor, details }) => [action, actor, details])).toEqual([

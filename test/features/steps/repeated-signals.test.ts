@@ -1,3 +1,4 @@
+import { nextRound } from '../../../src/core/internal-api/keys.ts';
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
 import { defineWorkflow, InvalidOptionError, PermanentError, type JobOf } from '../../../src/index.ts';
@@ -6,6 +7,7 @@ import { untilBlocked } from '../../support/lock-waits.ts';
 import { until } from '../../support/until.ts';
 import { aDay, fail, hour, ignore } from './flow.ts';
 import { forEachDatabase, forEachStore, type Em, type StepWorld } from './support.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 const options = { name: 'cart', result: true, steps: ['pay'], signals: { item: z.string() } } as const;
 const cart = defineWorkflow<null>()({ ...options, repeatedSignals: ['item'] });
@@ -53,15 +55,17 @@ function callsOf(world: StepWorld) {
     result: async () => (await world.jobs.get(cart, 'j'))!.result,
     async send(...values: string[]) {
       const answers = [];
-      for (const value of values) answers.push(await world.jobs.signal(cart, 'j', 'item', value));
+      for (const value of values) answers.push(await world.jobs.signal(cart, 'j', 'item', value).catch(refusedAnswer));
       return answers;
     },
+    /** As the command line does, without a definition. */
+    sendUnchecked: (value: unknown) => world.jobs.sendSignal('j', 'item', { value, ...{ [nextRound]: true } }),
     aDayLater: (...args: Parameters<typeof run>) => (world.clock.advance(24 * hour), run(...args)),
   };
 }
 
 forEachStore(world => {
-  const { run, submit, result, send, aDayLater } = callsOf(world);
+  const { run, submit, result, send, sendUnchecked, aDayLater } = callsOf(world);
 
   test('each wait takes the next value, whether it was sent early, during the wait or after a timeout', async () => {
     await submit();
@@ -79,7 +83,7 @@ forEachStore(world => {
       ...[2, 3, 4, 5, 6].map(round => [`item:${round}`, round]),
     ]);
     expect(await send('late')).toEqual(['finished']);
-    expect(await world.jobs.signal(cart, 'other', 'item', 'tea')).toBe('not_found');
+    expect(await world.jobs.signal(cart, 'other', 'item', 'tea').catch(refusedAnswer)).toBe('not_found');
     expect(world.eventsOf('signal_sent')).toHaveLength(5);
     expect(world.log.troubles).toEqual([]);
   });
@@ -120,10 +124,10 @@ forEachStore(world => {
   test('a rejected value holds up no later one, and keeps the deadline', async () => {
     await submit();
     await run();
-    for (const value of [1, 'tea', 2]) await world.jobs.signal(nextVersion, 'j', 'item', value);
+    for (const value of [1, 'tea', 2]) await sendUnchecked(value);
     await run();
     world.clock.advance(12 * hour);
-    await world.jobs.signal(nextVersion, 'j', 'item', 3);
+    await sendUnchecked(3);
     await run();
     world.clock.advance(12 * hour);
     await run();
@@ -211,21 +215,25 @@ forEachStore(world => {
       await run(handler);
       await aDayLater(handler);
 
-      expect(await world.jobs.signal(nextVersion, 'j', 'item', 1)).toBe('sent');
+      expect(await sendUnchecked(1)).toBe('sent');
       await aDayLater(handler);
       expect(await send('late')).toEqual(['timed_out']);
       expect(await world.history('j')).toEqual(['item done', 'item:2 done', 'item:3 done']);
     });
 
     test('also refuses an operator, and a sender of another version', async () => {
-      const exactly = (name: string) => world.jobs.sendSignal('j', name, { value: 'late', definition: cart });
+      const exactly = (name: string) =>
+        world.jobs.sendSignal('j', name, { value: 'late', definition: cart }).catch(refusedAnswer);
       await submit();
       await send('tea');
       await run(failWhenIdle);
       await aDayLater(failWhenIdle);
 
-      expect(await world.jobs.signal(nextVersion, 'j', 'item', 'late')).toBe('timed_out');
-      expect([await exactly('item:2'), await world.jobs.sendSignal('j', 'item:2')]).toEqual(['timed_out', 'timed_out']);
+      expect(await world.jobs.signal(nextVersion, 'j', 'item', 'late').catch(refusedAnswer)).toBe('timed_out');
+      expect([await exactly('item:2'), await world.jobs.sendSignal('j', 'item:2').catch(refusedAnswer)]).toEqual([
+        'timed_out',
+        'timed_out',
+      ]);
       await expect(exactly('item:3')).rejects.toThrow("isn't waiting");
     });
 
@@ -269,7 +277,8 @@ forEachStore(world => {
 
     test("changes nothing for a signal that isn't repeated", async () => {
       const handler = (job: Cart) => job.waitForSignal('item', untilIdle).then(() => job.waitForSignal('item:b', aDay));
-      const sendOnce = (name: 'item' | 'item:b') => world.jobs.signal(withoutOption, 'j', name, 'tea');
+      const sendOnce = (name: 'item' | 'item:b') =>
+        world.jobs.signal(withoutOption, 'j', name, 'tea').catch(refusedAnswer);
       await submit();
       await run(handler, withoutOption);
       await aDayLater(handler, withoutOption);
@@ -381,7 +390,7 @@ forEachDatabase(
     const { run, submit, result, send, aDayLater } = callsOf(world);
     const rollback = new Error('rolled back');
     const inTransaction = <T>(work: (em: Em) => Promise<T>) => world.orm.em.fork().transactional(work);
-    const sendIn = (em: Em, value: string) => world.jobs.in(em).signal(cart, 'j', 'item', value);
+    const sendIn = (em: Em, value: string) => world.jobs.in(em).signal(cart, 'j', 'item', value).catch(refusedAnswer);
     const sendInRace = (value: string) => inTransaction(em => sendIn(em, value));
 
     test('a transaction sends several values, and a rollback leaves no gap', async () => {

@@ -3,6 +3,7 @@ import { defineJob, defineWorkflow, PermanentError, SnoozeError, type JobMiddlew
 import { latch, turns } from '../../executor/support/latch.ts';
 import { aDay, errorOf, fail, flow, given, hour, ignore, member, tap, type Flow } from './flow.ts';
 import { forEachStore, type Em } from './support.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 forEachStore(world => {
   describe('replay', () => {
@@ -288,7 +289,7 @@ forEachStore(world => {
       world.clock.advance(hour);
       await world.drain(handler);
 
-      expect(await world.jobs.signal(flow, 'j', 'go', 1)).toBe('timed_out');
+      expect(await world.jobs.signal(flow, 'j', 'go', 1).catch(refusedAnswer)).toBe('timed_out');
       world.clock.advance(hour);
       await world.drain(handler);
 
@@ -298,7 +299,7 @@ forEachStore(world => {
     test('takes a signal that is sent just before its timeout is stored', async () => {
       const answers: unknown[] = [];
       const handler = await given(world, async job => {
-        if (job.attempt === 2) answers.push(await world.jobs.signal(flow, 'j', 'go', 1));
+        if (job.attempt === 2) answers.push(await world.jobs.signal(flow, 'j', 'go', 1).catch(refusedAnswer));
         answers.push(await job.waitForSignal('go', { timeout: '1h' }));
       });
       await world.drain(handler);

@@ -2,6 +2,7 @@ import { expect, test } from '@jest/globals';
 import { defineWorkflow } from '../../../src/index.ts';
 import { aDay, ignore } from './flow.ts';
 import { forEachStore } from './support.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 const device = defineWorkflow<null>()({
   name: 'device',
@@ -13,7 +14,7 @@ const device = defineWorkflow<null>()({
 forEachStore(world => {
   test('a job with 1,000 steps accepts a value only for a wait that it has begun, until a `redo`', async () => {
     const { jobs } = world;
-    const send = (value: string) => jobs.signal(device, 'j', 'reading', value);
+    const send = (value: string) => jobs.signal(device, 'j', 'reading', value).catch(refusedAnswer);
     const readings = new Set<unknown>();
     let steps = 999;
     const handler = jobs.handler(device, async job => {
@@ -27,7 +28,10 @@ forEachStore(world => {
     expect((await world.drain(handler)).errors).toMatchObject([
       { error: { message: expect.stringContaining('1,000 steps') } },
     ]);
-    expect([await send('late'), await jobs.signal(device, 'j', 'reset')]).toEqual(['timed_out', 'timed_out']);
+    expect([await send('late'), await jobs.signal(device, 'j', 'reset').catch(refusedAnswer)]).toEqual([
+      'timed_out',
+      'timed_out',
+    ]);
 
     await jobs.resurrect('j', { redo: [`prepare:${--steps}`] });
     expect(await send('after the redo')).toBe('sent');

@@ -235,7 +235,8 @@ forEachStore(queue => {
       await steps.checkpoint(attempt, aWait({ name: 'paid', state: 'done' }));
       await settle(succeeded(attempt));
 
-      expect(await signal('approved', '2')).toBe('already_sent');
+      expect(await signal('approved', 'null')).toBe('already_sent');
+      expect(await signal('approved', '2')).toBe('conflict');
       expect(await signal('paid')).toBe('timed_out');
       expect(await signal('shipped')).toBe('finished');
       expect(await steps.history(owner)).toMatchObject([{ value: 'null' }, { value: null }]);
@@ -250,7 +251,9 @@ forEachStore(queue => {
     });
 
     test.each(['failed', 'interrupted'] as const)('is kept for the retry of a job that is %s', async state => {
-      await settle({ failed, interrupted }[state](attempt));
+      await settle(
+        state === 'failed' ? failed(attempt, { failureReason: 'attempts_exhausted' }) : interrupted(attempt),
+      );
 
       expect(await signal()).toBe('sent');
       expect(await queue.store.get(owner)).toMatchObject({ state });
