@@ -3,16 +3,16 @@ import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
 import type { Signal } from '../core/contracts/step-store.ts';
+import { cancelAndEmit } from '../core/events/event-stream.ts';
 import { callingAttempt } from '../core/job/calling-attempt.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { asOption, checkedId, checkedReason } from '../core/job/option-checks.ts';
 import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-rounds.ts';
 import { SignalRefusedError } from '../core/job/signal-refused.ts';
 import { checkedStepName, listedName, type SignalAnswer } from '../core/job/steps.ts';
-import { nextRound, timeLimited } from '../core/internal-api/keys.ts';
-import { batchOwners } from '../core/rules/workflow-members.ts';
+import { nextRound } from '../core/internal-api/keys.ts';
+import { cancelMembers, type MemberCancel } from '../core/rules/workflow-members.ts';
 import { doneBy, type ActorOption } from './actor.ts';
-import { cancelAll } from './jobs/bulk.ts';
 import type { JobControl } from './jobs/job-control.ts';
 import { checkedSignal, sendNextRound, sendSignal, signalValueText } from './steps.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
@@ -20,9 +20,9 @@ import type { ControlStores, WithStores } from './with-stores.ts';
 /** An operator's repairs of a workflow. */
 export interface WorkflowControl {
   /**
-   * Cancels a job, the members of its batches, the members of theirs, and so on. It also does so below jobs that have
-   * finished. It isn't atomic; repeat it after an error. An `onCancel` job waits for the cancelled members that are still
-   * running, for up to five minutes. If that job makes this call itself, the call waits, and throws if `job.signal` fires.
+   * Like `cancel()`, but also cancels the batch members of a job that has succeeded, and counts them. That isn't atomic;
+   * repeat the call after an error. In a failure job, it leaves the failed job as it is, waits until the running members
+   * have ended, and throws if `job.signal` fires.
    *
    * @returns `job`: what `cancel()` returns for the job itself. `descendants`: how many others were cancelled, or asked to stop
    */
@@ -49,19 +49,13 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   const { scope } = control;
 
   return {
-    cancelWorkflow: async (id, options = {}) => {
-      const result = await withStores('cancelWorkflow()', stores => {
-        // `cancel()` validates these too, but only after the mark is written.
+    cancelWorkflow: (id, options = {}) => {
+      return withStores('cancelWorkflow()', async stores => {
         const { reason, ...by } = checkKnown(options, ['actor', 'reason']);
-        checkedReason(reason);
-        doneBy(by);
-
         const key = { scope, id: asOption('id', id, checkedId) };
-        return cancelWorkflow(stores, key, () => control.cancel(id, options), options);
-      });
-      await callingAttempt.get()?.waitForMembers?.();
 
-      return result;
+        return cancelWorkflow(stores, key, { reason: checkedReason(reason), ...doneBy(by) });
+      });
     },
     sendSignal: (id, name, options = {}) => {
       return withStores('sendSignal()', async ({ jobs, events }) => {
@@ -88,29 +82,20 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
   };
 }
 
-/** After an error, the job keeps its mark (`StepStore.markCancellingMembers`), so that the cancel jobs finish the work. */
-async function cancelWorkflow(
-  stores: ControlStores,
-  key: JobKey,
-  cancel: () => Promise<CancelAnswer>,
-  options: ActorOption,
-) {
-  const { jobs } = stores;
-  const { scope } = key;
-  const all = { ...options, limit: 'all' } as const;
-  const mark = (isMarked: boolean) => jobs.steps.markCancellingMembers(key, isMarked);
+async function cancelWorkflow(stores: ControlStores, key: JobKey, how: MemberCancel) {
+  const caller = callingAttempt.get();
+  const failure = caller?.attempt.scope === key.scope ? caller.attempt.failure : undefined;
+  // Its own failure job compensates next, so a cancel job would undo it twice.
+  const isOwn = failure?.id === key.id && failure.state === 'failed';
+  const staysFailed = isOwn && Boolean((await stores.jobs.get(key))?.finishedAt);
 
-  let isMarked = await mark(true);
-  const job = await cancel();
-  let descendants = 0;
-  for await (const batchOf of batchOwners(jobs, key, timeLimited in options)) {
-    // The job may have staged its first batch just before its cancel.
-    if (batchOf === key.id) isMarked ||= await mark(true);
-    descendants += (await cancelAll(stores, { scope, batchOf }, all)).affected;
+  const job = staysFailed ? 'finished' : await cancelAndEmit(stores.jobs, stores.events, key, how);
+  const { changed, status } = await cancelMembers(stores, key, how);
+  if (status !== 'ended') {
+    await caller?.waitForMembers?.(async () => (await cancelMembers(stores, key, how)).status === 'ended');
   }
-  if (isMarked) await mark(false);
 
-  return Object.freeze({ job, descendants });
+  return Object.freeze({ job, descendants: changed });
 }
 
 async function freeRound({ steps }: ControlStores['jobs'], job: JobKey, name: string): Promise<FreeRound> {

@@ -6,11 +6,12 @@ import {
   isStillStored,
   type BatchStore,
   type CheckpointAnswer,
+  type Member,
   type PendingJob,
   type Signal,
   type StepStore,
 } from '../core/contracts/step-store.ts';
-import { cancellingMark, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
+import { isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { firstRoundNames, isClosedRound, roundName, wasAwaited, type StoredRounds } from '../core/job/signal-rounds.ts';
 import {
@@ -134,17 +135,6 @@ export class MemoryStepStore implements StepStore {
     return 'sent';
   }
 
-  async markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean> {
-    const { steps } = this.#database;
-    const hasBatch = steps.of(key).some(({ kind }) => kind === 'batch');
-    const row = steps.get(key, cancelRows.declared) ?? (isMarked && hasBatch ? cancellingMark : undefined);
-    if (row !== undefined) {
-      this.#database.atomically(() => this.#put(key, { ...row, total: Number(isMarked) }));
-    }
-
-    return row !== undefined;
-  }
-
   async rounds(key: JobKey, name: string): Promise<StoredRounds> {
     const { jobs, steps } = this.#database;
     let lastClosed = 1;
@@ -239,11 +229,30 @@ class MemoryBatchStore implements BatchStore {
     return ids.filter(id => this.#database.steps.of({ scope, id }).some(({ kind }) => kind === 'batch'));
   }
 
-  async ownersOf(scope: string, id: string, state: 'open' | 'done'): Promise<string[]> {
+  async *releasedMembers({ scope, id: ownerId }: JobKey): AsyncGenerator<Member[]> {
+    const database = this.#database;
+    const isWanted = (member: StoredJob) => {
+      return database.ownersOf(member).some(owner => owner.finishedAt === null && owner.cancelRequestedAt === null);
+    };
+
+    for (const { batchId } of database.steps.of({ scope, id: ownerId }).filter(({ kind }) => kind === 'batch')) {
+      const jobs = database.members.of(scope, batchId!).flatMap(id => database.jobs.get({ scope, id }) ?? []);
+      yield jobs.filter(job => !isWanted(job)).map(job => ({ id: job.id, status: memberStatusOf(job) }));
+    }
+  }
+
+  /** A crash loses all jobs, so no cancel is left to finish. */
+  async markedOwners(): Promise<JobKey[]> {
+    return [];
+  }
+
+  async unmarkOwner(): Promise<void> {}
+
+  async ownersOf(scope: string, id: string): Promise<string[]> {
     const { members, steps } = this.#database;
     const batches = members.batchesOf({ scope, id }).map(batchId => steps.ofBatch(batchId));
 
-    return batches.flatMap(batch => (batch?.step.state === state ? batch.job.id : []));
+    return batches.flatMap(batch => (batch?.step.state === 'open' ? batch.job.id : []));
   }
 
   async pendingJob(scope: string, id: string): Promise<PendingJob | null> {
@@ -266,4 +275,9 @@ class MemoryBatchStore implements BatchStore {
     const staged = () => this.#transaction?.jobsIn(this.#database).find(job => job.scope === scope && job.id === id);
     return this.#database.jobs.get({ scope, id }) ?? staged();
   }
+}
+
+function memberStatusOf({ state, cancelRequestedAt }: StoredJob): Member['status'] {
+  if (cancelRequestedAt === null) return state === 'succeeded' ? 'ended' : 'uncancelled';
+  return state === 'running' ? 'stopping' : 'ended';
 }

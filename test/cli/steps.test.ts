@@ -67,17 +67,12 @@ test("--batch-of selects the members in the owner's scope, and rejects an unknow
   });
 });
 
-test('cancel leaves the members running, and prints the command that cancels them', async () => {
+test('cancel also cancels the members, and resurrect --batch-of brings them back', async () => {
   await runOwner(on.jobs, awaitLabels);
   await runOwner(on.jobs, awaitLabels, 'globex');
   await on.jobs.submit(printLabel.create({}, { scope: 'acme', id: 'label-9' }));
 
-  const { out } = await operator.types('cancel', owner.id, '--scope', 'acme');
-  expect(await idsOf('--state', 'cancelled')).toEqual(['acme order-1']);
-
-  const [, command] = /It has 3 pending batch members\. .* run: (.*)/.exec(out)!;
-  const members = await operator.types(...command!.split(' '), '--yes');
-  expect(members.out).toContain('3 unfinished jobs in the batches of order-1 in scope acme would be cancelled');
+  await operator.types('cancel', owner.id, '--scope', 'acme');
   expect(await idsOf('--state', 'cancelled')).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
 
   await operator.types('resurrect', '--batch-of', owner.id, '--scope', 'acme', '--state', 'cancelled', '--yes');

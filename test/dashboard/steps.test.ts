@@ -228,21 +228,13 @@ forEachDriver(driver => {
       expect(list.text).toContain('name="batch" value="order-1"');
     });
 
-    test('are cancelled after their owner, once the preview is confirmed', async () => {
+    test('are cancelled with their owner', async () => {
       await stageMembersBesideOtherJobs();
       const cancelled = async () =>
         (await on.jobs.admin.list({ states: ['cancelled'] })).jobs.map(({ scope, id }) => `${scope} ${id}`).sort();
-      expect(await shown()).toContain('Cancel its 3 pending batch members too');
+      expect(await shown()).toContain('This also cancels its 3 pending batch members');
 
-      const preview = targetOf(await visitor.post(page, { action: 'cancel', members: 'yes' }));
-
-      expect(textOf((await visitor.get(preview)).text)).toContain('Cancel 3 jobs?');
-      expect(await cancelled()).toEqual(['acme order-1']);
-      expect(preview).toMatchObject(linkOf(await visitor.get(page), 'Cancel batch members'));
-      expect((await visitor.get(page, { ...everything, may: 'read' })).text).not.toContain('Cancel batch members');
-
-      const until = new Date(on.clock.now() / 1000).toISOString();
-      await visitor.post(preview, { action: 'bulk-cancel', confirmed: 'yes', until });
+      await visitor.post(page, { action: 'cancel' });
 
       expect(await cancelled()).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
     });

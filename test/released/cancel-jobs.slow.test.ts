@@ -47,12 +47,12 @@ describe.each(drivers)('cancel jobs beside the last release on %s', driver => {
     expect((await jobs.steps('trip')).at(-1)).toMatchObject({ name: 'charge', state: 'open' });
   }
 
-  async function crashInCancelWorkflow(): Promise<void> {
+  async function crashInCancel(): Promise<void> {
     await current.submit();
     await current.run(['trip']);
     const [crashing, { exited }] = spawnApp<App>('trip-app.ts', null, driver, orm);
 
-    await expect(crashing.crashInCancelWorkflow()).rejects.toThrow('SIGKILL');
+    await expect(crashing.crashInCancel()).rejects.toThrow('SIGKILL');
     await exited;
     expect([await stateOf('trip'), await stateOf('room')]).toEqual(['cancelled', 'queued']);
   }
@@ -100,23 +100,31 @@ describe.each(drivers)('cancel jobs beside the last release on %s', driver => {
     expect(await old.run(['trip', 'room'], 'returns', options)).toEqual(['charge', 'reserve']);
   });
 
-  test('after a crash in `cancelWorkflow()`, the cancel job cancels the members before it starts', async () => {
-    await crashInCancelWorkflow();
+  test.each([
+    ['maintenance', 'trip', []],
+    ['the cancel job', 'undo', ['undo "ch-1"']],
+  ] as const)('after a crash in `cancel()`, %s cancels the members', async (_, name, calls) => {
+    await crashInCancel();
 
-    expect(await current.run(['undo'])).toEqual([]);
-    await orm.em.execute('update durable_job_step set updated_at = updated_at - 30000000');
-    await makeDue();
-
-    expect(await current.run(['undo'])).toEqual(['undo "ch-1"']);
+    expect(await current.run([name])).toEqual(calls);
     expect([await stateOf('room'), log.troubles]).toEqual(['cancelled', []]);
   });
 
-  test('it runs a cancel job that has waited for members', async () => {
-    await crashInCancelWorkflow();
-    await current.run(['undo']);
-    await old.cancelWorkflow();
+  test('after a crash in `cancel()`, its cancel job waits until the members are cancelled', async () => {
+    await crashInCancel();
+
+    expect(await old.run(['undo'])).toEqual([]);
+    await current.run(['trip']);
     await makeDue();
 
     expect(await old.run(['room', 'undo'])).toEqual(['undo "ch-1"']);
+  });
+
+  test('the cancel job cancels the members that its `cancel()` has left', async () => {
+    await old.submit();
+    await old.run(['trip']);
+    await old.cancel();
+
+    expect([await current.run(['undo']), await stateOf('room')]).toEqual([['undo "ch-1"'], 'cancelled']);
   });
 });

@@ -35,11 +35,12 @@ export function appOf({ defineJob, defineWorkflow }: typeof Library, jobs: Libra
 
   return {
     submit: async () => void (await jobs.submit(trip.create(null, { id: 'trip' }))),
+    cancel: () => jobs.cancel('trip'),
     cancelWorkflow: () => jobs.cancelWorkflow('trip'),
     /** Kills the process when the workflow's cancellation has committed, before that of its members. */
-    crashInCancelWorkflow: () => {
+    crashInCancel: () => {
       jobs.events.subscribe(({ event }) => void (event === 'cancel_requested' && process.kill(process.pid, 'SIGKILL')));
-      return jobs.cancelWorkflow('trip');
+      return jobs.cancel('trip');
     },
     /** Runs the due jobs of these names, and returns their calls. */
     run: async (names: Array<'trip' | 'room' | 'undo'>, charge: Charge = 'returns', options?: Library.StepOptions) => {

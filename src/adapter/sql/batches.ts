@@ -1,9 +1,10 @@
 import type { Micros } from '../../core/basics/clock.ts';
+import type { Member } from '../../core/contracts/step-store.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { endedMemberStates } from '../../core/job/steps.ts';
 import { isBatch, stateOfParent, type DependenciesBy } from './dependencies.ts';
 import { list, sql, type Command, type Statement } from './statement.ts';
-import { columnsOf, type Numeric } from './table-rows.ts';
+import { columnsOf, type Flag, type Numeric } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 /** The scope hash and the id of a batch, as SQL expressions. */
@@ -108,12 +109,12 @@ export function hasOwner(
   ) is not null`;
 }
 
-/** Selects an `owner_id` for each batch among `children` (see `SqlDialect.childrenOf`); null unless it is in this state. */
-export function ownersOfBatches(t: Tables, children: Statement, state: 'open' | 'done') {
+/** Selects an `owner_id` for each batch among `children` (see `SqlDialect.childrenOf`); null unless it is open. */
+export function ownersOfBatches(t: Tables, children: Statement) {
   return sql<{ owner_id: string | null }>`
     select (
       select ${ofOwner(t, sql`o.id`)} from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
-      where s.state = ${state === 'open' ? sql`'open'` : sql`'done'`} and s.batch_id = c.job_id limit 1
+      where s.state = 'open' and s.batch_id = c.job_id limit 1
     ) as owner_id
     from (${children}) c where ${isBatch('c.job_id')}
   `;
@@ -203,5 +204,46 @@ export function ownersAmong(t: Tables, scopeHash: string, ids: readonly string[]
       where s.scope_hash = ${scopeHash} and s.job_id = asked.job_id and s.kind = 'batch'
       limit 1
     ) = 1
+  `;
+}
+
+/** A page of a batch's members, by id. `is_wanted`: one of its owners is active, and has no cancel request. */
+export function pageOfMembers(
+  t: Tables,
+  dependenciesBy: DependenciesBy,
+  batch: BatchKey,
+  after: string,
+  limit: number,
+) {
+  const member = { scopeHash: 'm.scope_hash', id: 'm.parent_id' };
+
+  return sql<Member & { is_wanted: Flag }>`
+    select m.parent_id as id,
+           coalesce((
+             select case when j.state = 'succeeded' then null
+                         when j.cancel_requested_at is null then 'uncancelled'
+                         when j.state = 'running' then 'stopping' end
+             from ${t.job} j where j.scope_hash = m.scope_hash and j.id = m.parent_id
+           ), 'ended') as status,
+           ${hasOwner(t, dependenciesBy, member, sql`(o.finished_at is null and o.cancel_requested_at is null)`)} as is_wanted
+    from (
+      select d.scope_hash, d.parent_id
+      from ${t.dependency} d ${t.syntax.useIndex('primary')}
+      where ${isInBatch(t, batch)} and ${t.syntax.compare(['d.job_id', 'd.parent_id'], '>', [batch.id, after])}
+      order by d.job_id, d.parent_id
+      limit ${t.syntax.limit(limit)}
+    ) m
+    order by m.parent_id
+  `;
+}
+
+/** The jobs that have a `cancellingMark`. It leaves out the marks of deleted jobs, which are pruned. */
+export function markedOwners(t: Tables, limit: number) {
+  return sql<{ scope: string; id: string }>`
+    select ${ofOwner(t, sql`o.scope`)} as scope, s.job_id as id
+    from ${t.step} s ${t.syntax.useIndex('durable_job_step_batch')}
+    where s.state = 'sent' and s.batch_id is not null and ${ofOwner(t, sql`1`)} = 1
+    order by s.batch_id
+    limit ${t.syntax.limit(limit)}
   `;
 }

@@ -6,7 +6,7 @@ import type { Tables } from './tables.ts';
 
 /** The columns that the statements below and `readExecutors` read. A role may have privileges on only some columns. */
 export const readColumns = {
-  step: ['scope_hash', 'job_id', 'job_created_at', 'name', 'value'],
+  step: ['scope_hash', 'job_id', 'job_created_at', 'name', 'kind', 'value'],
   failedStep: ['kind', 'state'],
   attempt: ['scope_hash', 'job_id', 'ordinal', 'state'],
   executor: ['id', 'name', 'host', 'state', 'lease_until', 'started_at', 'metadata'],
@@ -34,6 +34,17 @@ export function errorsAfterCatch(t: Tables, jobs: readonly RecordRow[]) {
       select max(s.state) from ${t.step} s ${t.syntax.useIndex('primary')}
       where s.scope_hash = k.scope_hash and s.job_id = k.id and s.job_created_at = k.number and s.kind = 'failure'
     ) = 'done'
+  `;
+
+  return lookUpEach(t, numberedBy('created_at', jobs), lookup);
+}
+
+/** Returns a row for each of these jobs that has a batch. @param lock see `Run.currentRead` */
+export function firstBatches(t: Tables, jobs: readonly RecordRow[], lock = new Raw('')) {
+  const lookup = sql`
+    select s.name from ${t.step} s ${t.syntax.useIndex('primary')}
+    where s.scope_hash = k.scope_hash and s.job_id = k.id and s.job_created_at = k.number and s.kind = 'batch'
+    limit 1 ${lock}
   `;
 
   return lookUpEach(t, numberedBy('created_at', jobs), lookup);

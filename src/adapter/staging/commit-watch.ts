@@ -7,6 +7,7 @@ import { followCommit, type FollowUp } from '../patches/follow-up.ts';
 import { watchSavepoint } from '../patches/transaction-commands.ts';
 import type { Tables } from '../sql/tables.ts';
 import { Continuations } from '../store/continuations.ts';
+import { MikroOrmJobStore } from '../store/job-store.ts';
 import type { PostCommitWork, StoreDeps } from '../store/store-deps.ts';
 import { recordOf, type ChangedJobs, type DriverTransaction } from '../transactions/state/transaction-record.ts';
 import { subscribe } from '../transactions/transaction-lifecycle.ts';
@@ -20,6 +21,11 @@ interface CommitDeps {
   readonly remote: { readonly isReady: boolean; followUpFor(lanes: readonly NotifiedLane[]): FollowUp | null } | null;
 }
 
+interface Work extends PostCommitWork {
+  /** They get a store outside the transaction, and must not reject. */
+  readonly calls: ReadonlyArray<(store: MikroOrmJobStore) => Promise<void>>;
+}
+
 /** Collects what one `Jobs` instance has to do after the outermost commit. `transaction-lifecycle.ts` runs it. */
 export class CommitWatch {
   readonly #deps: CommitDeps;
@@ -29,9 +35,9 @@ export class CommitWatch {
   }
 
   /** @param tables those that the transaction wrote to, because a forked EntityManager may use a different schema */
-  addPostCommitWork(em: EntityManager, tables: Tables, work: Partial<PostCommitWork>): void {
+  addPostCommitWork(em: EntityManager, tables: Tables, work: Partial<Work>): void {
     subscribe(em);
-    const staged = { awaiting: [], ended: [], unmerged: [], released: [], lanes: [], ...work };
+    const staged = { awaiting: [], ended: [], unmerged: [], released: [], lanes: [], calls: [], ...work };
     const { changedJobs } = recordOf(em.getTransactionContext<DriverTransaction>()!).shared;
     const own = changedJobs.find((each): each is Changes => each instanceof Changes && each.isOf(this.#deps, tables));
 
@@ -54,9 +60,9 @@ export class CommitWatch {
 class Changes implements ChangedJobs {
   readonly #deps: CommitDeps;
   readonly #tables: Tables;
-  #work: PostCommitWork;
+  #work: Work;
 
-  constructor(deps: CommitDeps, tables: Tables, work: PostCommitWork) {
+  constructor(deps: CommitDeps, tables: Tables, work: Work) {
     this.#deps = deps;
     this.#tables = tables;
     this.#work = work;
@@ -66,7 +72,7 @@ class Changes implements ChangedJobs {
     return deps === this.#deps && tables === this.#tables;
   }
 
-  add(staged: PostCommitWork): void {
+  add(staged: Work): void {
     const before = this.#work;
     const isKnown = before.lanes !== 'anywhere' && staged.lanes !== 'anywhere';
     this.#work = {
@@ -74,6 +80,7 @@ class Changes implements ChangedJobs {
       ended: [...before.ended, ...staged.ended],
       unmerged: [...before.unmerged, ...staged.unmerged],
       released: [...before.released, ...staged.released],
+      calls: [...before.calls, ...staged.calls],
       lanes: isKnown ? mergedLanes([...before.lanes, ...staged.lanes]) : 'anywhere',
     };
   }
@@ -89,12 +96,15 @@ class Changes implements ChangedJobs {
 
   async afterCommit(): Promise<void> {
     const { parts } = this.#deps;
-    const { awaiting, ended, unmerged, released, lanes } = this.#work;
+    const { awaiting, ended, unmerged, released, lanes, calls } = this.#work;
 
     if (awaiting.length + ended.length + unmerged.length + released.length > 0) {
       await new Continuations({ ...parts, session: parts.session.on(this.#tables) }).afterCommit(this.#work);
     } else if (lanes === 'anywhere' || lanes.length > 0) {
       parts.hints.send(dueHint(lanes));
+    }
+    for (const call of calls) {
+      await call(new MikroOrmJobStore({ ...parts, session: parts.session.on(this.#tables) }));
     }
   }
 }

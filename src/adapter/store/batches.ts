@@ -1,6 +1,7 @@
 import { SchemaMissingError } from '../../core/basics/errors.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
-import type { BatchStore, PendingJob } from '../../core/contracts/step-store.ts';
+import type { BatchStore, Member, PendingJob } from '../../core/contracts/step-store.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import { isFinished } from '../../core/job/states.ts';
@@ -15,8 +16,10 @@ import {
   batchesWithIds,
   countMembers,
   insertMembers,
+  markedOwners,
   ownersAmong,
   ownersOfBatches,
+  pageOfMembers,
   pendingMember,
   stateAndLimitKey,
   type BatchKey,
@@ -24,12 +27,15 @@ import {
 } from '../sql/batches.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
 import { awaitedParents, missingParents } from '../sql/dependencies.ts';
-import { rowKeyOf, type RowKey } from '../sql/job-row.ts';
+import { hashedKey, rowKeyOf, type RowKey } from '../sql/job-row.ts';
 import { sql, type Command } from '../sql/statement.ts';
+import { batchIdsOf, unmarkOwner } from '../sql/steps.ts';
 import type { TransitionDeps } from './store-deps.ts';
 import { applyTransitions, writtenRows } from './transitions.ts';
 
 const membersPerInsert = 1000;
+/** Each page is cancelled in one transaction, which blocks the event loop on SQLite. */
+const membersPerPage = 250;
 
 /** Stores batch members as dependencies, so dependency resolution also detects the end of a batch. */
 export class MikroOrmBatchStore implements BatchStore {
@@ -80,10 +86,35 @@ export class MikroOrmBatchStore implements BatchStore {
     return rows.map(row => row.job_id);
   }
 
-  async ownersOf(scope: string, id: string, state: 'open' | 'done'): Promise<string[]> {
+  async *releasedMembers(owner: JobKey): AsyncGenerator<Member[]> {
+    const { session, dialect } = this.#deps;
+    const { read, tables } = session;
+
+    for (const { batch_id: batchId } of await runIfStepsReadable(this.#deps, batchIdsOf(tables, hashedKey(owner)))) {
+      const batch = keyOf(owner.scope, batchId);
+      for (let after: string | undefined = ''; after !== undefined;) {
+        const page: Array<Member & { is_wanted: unknown }> = await read(
+          pageOfMembers(tables, dialect.dependenciesBy, batch, after, membersPerPage),
+        );
+        yield page.filter(member => !member.is_wanted);
+        after = page[membersPerPage - 1]?.id;
+      }
+    }
+  }
+
+  markedOwners(limit: number): Promise<JobKey[]> {
+    return runIfStepsReadable(this.#deps, markedOwners(this.#deps.session.tables, limit));
+  }
+
+  async unmarkOwner(owner: JobKey): Promise<void> {
+    const { tables, write } = this.#deps.session;
+    await runIfStepsReadable(this.#deps, unmarkOwner(tables, hashedKey(owner)), write);
+  }
+
+  async ownersOf(scope: string, id: string): Promise<string[]> {
     const { read, tables } = this.#deps.session;
     const children = this.#deps.dialect.childrenOf(tables, [[scopeHash(scope), id]]);
-    const rows = await read(ownersOfBatches(tables, children, state));
+    const rows = await read(ownersOfBatches(tables, children));
 
     return rows.flatMap(row => row.owner_id ?? []);
   }

@@ -1,7 +1,10 @@
 import type { Micros } from '../../core/basics/clock.ts';
+import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
 import {
   cancelJobIdIn,
+  cancellingMark,
   cancelRow,
   cancelRows,
   isCancellation,
@@ -11,41 +14,37 @@ import {
 } from '../../core/job/cancel-job.ts';
 import { isFinished } from '../../core/job/states.ts';
 import { storedFailureOf } from '../../core/job/stored-fields.ts';
-import {
-  cancelJobLookup,
-  definitionKeyText,
-  handledDefinitions,
-  storedCancelJob,
-} from '../../core/rules/executor-metadata.ts';
+import { cancelJobLookup, storedCancelJob } from '../../core/rules/executor-metadata.ts';
+import { cancelsBegunJob } from '../../core/transitions/executor-transitions.ts';
+import type { Transition } from '../../core/transitions/transition.ts';
 import {
   endedLastAttempts,
   errorsAfterCatch,
+  firstBatches,
   readColumns,
   revisions,
   stepValues,
   storedFailures,
   type FoundValue,
 } from '../sql/cancel-jobs.ts';
+import { readExecutorMetadata } from '../sql/executors.ts';
 import type { RecordRow } from '../sql/job-patch.ts';
 import { hashedKey, rowKey, rowKeyOf } from '../sql/job-row.ts';
 import { readExecutors } from '../sql/search/queries.ts';
-import { sql, type Run } from '../sql/statement.ts';
+import { sql, type Raw, type Run, type Statement } from '../sql/statement.ts';
 import { upsertSteps, type StepKey } from '../sql/steps.ts';
+import { queriesPerUnion } from '../sql/syntax.ts';
 import type { TransitionDeps } from './store-deps.ts';
 
 type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
-type LoggingDeps = Deps & Pick<TransitionDeps, 'logger'>;
-
-/** The loggers that have already warned that steps are unreadable, so that each warns only once. */
-const warned = new WeakSet<object>();
 
 /**
  * Finds the cancel jobs (`onCancel`) of jobs that have begun. A workflow stores the option with its steps. One whose last
- * attempt predates the option follows the active executors, as all do for a role that can't read steps. A failed workflow
+ * attempt predates the option follows the active executors, as all do for an executor that can't read steps. A failed workflow
  * that has been undone already gets none.
  */
 export async function declaredCancelJobs(
-  deps: LoggingDeps,
+  deps: Deps,
   run: Run,
   jobs: readonly RecordRow[],
 ): Promise<Map<RecordRow, CancelJobOptions>> {
@@ -54,10 +53,11 @@ export async function declaredCancelJobs(
 
   const failed = jobs.filter(({ state }) => isFinished(state));
   const executors = stored.includes(null) || failed.length > 0 ? await metadataOfActiveExecutors(deps, run) : [];
-  const lookup = cancelJobLookup(executors);
-  if (values === null) {
-    await warnIfUnhandled(deps, run, jobs, executors);
+  for (const id of new Set(values === null ? jobs.flatMap(job => job.executor_id ?? []) : [])) {
+    // The executor that ran the job may have died.
+    executors.push((await run(readExecutorMetadata(deps.session.tables, id)))[0]?.metadata);
   }
+  const lookup = cancelJobLookup(executors);
 
   const declared = new Map(
     jobs.flatMap((job, index) => {
@@ -97,25 +97,36 @@ async function metadataOfActiveExecutors({ session: { tables }, dialect }: Deps,
   return ((await run.readCommitted?.(active)) ?? (await run(active))).map(({ metadata }) => metadata);
 }
 
-/** Without the steps, only an executor that handles a job can tell whether it has `onCancel`. */
-async function warnIfUnhandled(
-  { session, dialect, logger }: LoggingDeps,
+/**
+ * Those of the jobs that these transitions cancel, and that have a batch.
+ *
+ * @throws SchemaMissingError for an operator's cancel that can't see whether a job has members or `onCancel`
+ */
+export async function cancelledOwners(
+  deps: Deps,
   run: Run,
-  jobs: readonly RecordRow[],
-  executors: readonly unknown[],
-): Promise<void> {
-  const handled = handledDefinitions(executors);
-  const job = jobs.find(each => !handled.has(definitionKeyText(each)));
-  if (job === undefined || warned.has(logger) || !(await dialect.mayHideRows?.(run, session.tables.step))) {
-    return;
+  transitions: ReadonlyArray<Transition<unknown> & { readonly row: RecordRow }>,
+): Promise<RecordRow[]> {
+  const { tables } = deps.session;
+  const cancels = transitions.filter(each => cancelsBegunJob(Number(each.row.attempt_count), each));
+  const jobs = cancels.map(({ row }) => row);
+  if (jobs.length > 0 && (await mayReadSteps(deps, run))) {
+    return [...valuesByJob(jobs, await readCurrent(deps, run, jobs, lock => firstBatches(tables, jobs, lock))).keys()];
   }
 
-  warned.add(logger);
-  logger.warn(
-    { event: 'on_cancel_unreadable', scope: job.scope, id: job.id, name: job.name },
-    "cancelling a job without enqueueing its `onCancel` job, if it has one: this database role can't read " +
-      'durable_job_step, and sees no active executor that handles the job; grant select, insert and update on that table',
-  );
+  // An executor without workflows needs no privileges on steps, and must still settle and recover jobs.
+  if (cancels.some(({ job }) => job!.cancelRequestedAt) && (await deps.dialect.mayHideRows?.(run, tables.step))) {
+    throw new SchemaMissingError({ grants: [`select, insert, update on ${tables.step.sql}`] });
+  }
+  return [];
+}
+
+/** Writes the `cancellingMark`. Call it in the transaction that cancels the owners. */
+export async function markOwners(deps: Deps, run: Run, owners: readonly RecordRow[], now: Micros): Promise<void> {
+  for (const some of slicesOf(owners, queriesPerUnion)) {
+    const rows = some.map(owner => ({ ...cancellingMark, ...stepKeyOf(owner, cancellingMark.name) }));
+    await run(upsertSteps(deps.session.tables, rows, now, ['total', 'batch_id']));
+  }
 }
 
 /** Records the ids of cancel jobs in their originals' steps. Call it in the transaction that inserts them. */
@@ -171,7 +182,8 @@ async function readCancelRows(
   jobs: readonly RecordRow[],
   name: string,
 ): Promise<Map<RecordRow, string> | null> {
-  return (await mayReadSteps(deps, run)) ? valuesByJob(jobs, await readCurrent(deps, run, jobs, name)) : null;
+  const read = (lock?: Raw) => stepValues(deps.session.tables, jobs, name, lock);
+  return (await mayReadSteps(deps, run)) ? valuesByJob(jobs, await readCurrent(deps, run, jobs, read)) : null;
 }
 
 /** The first value that was found for each job. */
@@ -191,9 +203,14 @@ function mayReadSteps({ session, dialect }: Deps, run: Run): Promise<boolean> {
  * With an old snapshot, the caller has locked the jobs, so a reader that sees their revisions also sees their steps. A
  * locking read is the last resort, because for a job without this row it locks a gap, and so holds up other workflows.
  */
-async function readCurrent(deps: Deps, run: Run, jobs: readonly RecordRow[], name: string) {
+async function readCurrent(
+  deps: Deps,
+  run: Run,
+  jobs: readonly RecordRow[],
+  read: (lock?: Raw) => Statement<FoundValue>,
+) {
   const { tables } = deps.session;
-  const plain = stepValues(tables, jobs, name);
+  const plain = read();
   if (run.currentRead === undefined) {
     return run(plain);
   }
@@ -204,7 +221,7 @@ async function readCurrent(deps: Deps, run: Run, jobs: readonly RecordRow[], nam
     return hasRevisions(jobs, seen ?? []) ? committed : [...committed, ...(await run(plain))];
   }
 
-  return run((await isSnapshotCurrent(deps, run, jobs)) ? plain : stepValues(tables, jobs, name, run.currentRead));
+  return run((await isSnapshotCurrent(deps, run, jobs)) ? plain : read(run.currentRead));
 }
 
 /** A transaction that has written a job sees its latest revision even in an old snapshot, but not its latest attempt. */

@@ -20,6 +20,7 @@ import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, cancellableStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { afterCancel, type CancelStores } from '../../core/rules/workflow-members.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
 
@@ -171,17 +172,19 @@ export type ChangeMany = (
   readonly unchanged: readonly ListPosition[];
 }>;
 
-function cancelMany(
-  store: Store,
-  events: EventEmitter,
-  how: { readonly reason?: string },
-  getActor: BulkActor,
-): ChangeMany {
-  return changeMany(getActor, {
-    apply: (keys, by) => store.cancelAll(keys, { ...how, ...by }),
+function cancelMany(stores: CancelStores, how: { readonly reason?: string }, getActor: BulkActor): ChangeMany {
+  const cancel = changeMany(getActor, {
+    apply: (keys, by) => stores.jobs.cancelAll(keys, { ...how, ...by }),
     isChanged: isCancelled,
-    emit: (key, answer, { actor }) => emitCancelled(events, key, answer, { ...how, actor }),
+    emit: (key, answer, { actor }) => emitCancelled(stores.events, key, answer, { ...how, actor }),
   });
+
+  return async (keys, onlyIf) => {
+    const changed = await cancel(keys, onlyIf);
+    await afterCancel(stores, keys, await getActor());
+
+    return changed;
+  };
 }
 
 /** Deletes finished jobs, except parents of awaiting jobs and jobs that another transaction has locked. */
@@ -237,13 +240,14 @@ function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Cha
  * cancel the compensation. Only `names` or `ids` select them.
  */
 export async function cancelAll(
-  { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
+  stores: Pick<ControlStores, 'jobs' | 'events' | 'logger'>,
   filter: JobFilter,
   options: BulkOptions & { readonly reason?: string },
 ): Promise<BulkAnswer> {
+  const { jobs } = stores;
   const { reason, ...bulkOptions } = checkKnown(options, [...knownBulkOptions, 'reason']);
   const getActor = bulkActor(jobs, 'cancel', () => filter, options);
-  const cancel = cancelMany(jobs, events, { reason: checkedReason(reason) }, getActor);
+  const cancel = cancelMany(stores, { reason: checkedReason(reason) }, getActor);
   const asked = filter.states ?? ((filter.subject ?? filter.ids) === undefined ? activeStates : cancellableStates);
   const states = asked.filter(state => cancellableStates.includes(state));
   const isNamed = filter.names !== undefined || filter.ids !== undefined;

@@ -5,6 +5,7 @@ import type { StoreCancelAnswer } from '../../core/contracts/operator-actions.ts
 import { emitCancelled } from '../../core/events/event-stream.ts';
 import { checkedReason, checkedText } from '../../core/job/option-checks.ts';
 import { cancellableStates } from '../../core/job/states.ts';
+import { afterCancel } from '../../core/rules/workflow-members.ts';
 import { doneBy, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { checkedFilter } from './job-filter.ts';
@@ -31,11 +32,12 @@ export interface CancelBySubjectResult {
 const maxJobs = 1000;
 
 export async function cancelBySubject(
-  { jobs, events }: Pick<ControlStores, 'jobs' | 'events'>,
+  stores: Pick<ControlStores, 'jobs' | 'events' | 'logger'>,
   scope: string,
   subject: string,
   options: CancelBySubjectOptions,
 ): Promise<CancelBySubjectResult> {
+  const { jobs, events } = stores;
   const { names, reason, actor } = checkKnown(options, ['names', 'reason', 'actor']);
   const filter = { scope, subject: checkedText('subject', subject), names, states: cancellableStates };
   const how = { reason: checkedReason(reason), ...doneBy({ actor }), onlyIf: checkedFilter(filter) };
@@ -53,6 +55,7 @@ export async function cancelBySubject(
   const keys = ids.filter(id => own?.scope !== scope || own.id !== id).map(id => ({ scope, id }));
   const answers = await jobs.cancelAtomically(keys, how);
   keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
+  await afterCancel(stores, keys, how);
 
   const count = (answer: StoreCancelAnswer) => answers.filter(each => each === answer).length;
   return Object.freeze({ cancelled: count('cancelled'), requested: count('requested'), withdrawn: count('withdrawn') });

@@ -28,6 +28,7 @@ import {
 } from '../../core/job/option-checks.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
+import { afterCancel } from '../../core/rules/workflow-members.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import { checkedRedo, stepControlOf, type StepControl } from '../steps.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';
@@ -71,6 +72,9 @@ export interface SingleJobs extends StepControl {
    * Cancels the job. `cancelled`: it won't start. `requested`: it is running; its signal is aborted, and the job ends
    * as cancelled whatever the handler does. `finished`: its work may have been done. An interrupted job is cancelled
    * all the same, which frees its ordered key. The call is idempotent.
+   *
+   * The members of a workflow's batches are cancelled too, at any depth, after the commit and before the call or your
+   * commit resolves. After a crash, executors finish that. A member that another active workflow shares is spared.
    *
    * @param options.reason free text, up to 1 KiB as UTF-8
    */
@@ -147,8 +151,8 @@ export interface JobControl extends SingleJobs {
   readonly scope: string;
 }
 
-/** What the methods of `SingleJobs` need: the job store and the event emitter. */
-type JobStores = Pick<ControlStores, 'jobs' | 'events'>;
+/** What the methods of `SingleJobs` need: the job store, the event emitter and the logger. */
+type JobStores = Pick<ControlStores, 'jobs' | 'events' | 'logger'>;
 
 export function jobControlOf(scope: string, withStores: WithStores<JobStores>): JobControl {
   const checked = asOption('scope', scope, checkedScope);
@@ -185,10 +189,14 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
       return withStores('logs()', async ({ jobs }) => logsOf(jobs, keyOf(id), options));
     },
     cancel: (id: string, options: { readonly reason?: string } & ActorOption = {}) => {
-      return withStores('cancel()', async ({ jobs, events }) => {
+      return withStores('cancel()', async stores => {
         const key = keyOf(id);
         const { reason, actor } = checkKnown(options, ['reason', 'actor']);
-        return cancelAndEmit(jobs, events, key, { reason: checkedReason(reason), ...actorOf(actor) });
+        const how = { reason: checkedReason(reason), ...actorOf(actor) };
+        const answer = await cancelAndEmit(stores.jobs, stores.events, key, how);
+        await afterCancel(stores, [key], how);
+
+        return answer;
       });
     },
     cancelBySubject: (subject: string, options: CancelBySubjectOptions = {}) => {

@@ -3,7 +3,6 @@ import {
   type BulkAnswer,
   type BulkOptions,
   type JobFilter,
-  type JobKey,
   type Jobs,
   type JobSnapshot,
   type JobState,
@@ -42,8 +41,6 @@ export interface Change {
   readonly changeOne: (jobs: ScopedJobs<never>, id: string, context: ChangeContext) => Promise<string>;
   /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
   readonly resultTexts: Readonly<Record<string, string>>;
-  /** A line to print after a job was changed by id, such as a command to run next; null for none. */
-  readonly adviceFor?: (jobs: Jobs, key: JobKey) => Promise<string | null>;
   /** The JSON that a successful change by id has stored, to print with its result. */
   readonly valueText?: (job: JobSnapshot) => string;
   /** Changes all matching jobs. */
@@ -71,7 +68,7 @@ function impactOf({ deletes = false }: Pick<Change, 'deletes'>, isMany: boolean)
 /** Applies a change to each job that is given by id, and prints each result. */
 export async function changeByIds(
   invocation: Invocation,
-  change: Pick<Change, 'changeOne' | 'resultTexts' | 'adviceFor' | 'valueText' | 'requeues'>,
+  change: Pick<Change, 'changeOne' | 'resultTexts' | 'valueText' | 'requeues'>,
   askConfirmation: () => Promise<void>,
 ): Promise<ExitCode> {
   const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
@@ -109,10 +106,6 @@ export async function changeByIds(
       }
       if (dependents > 0) {
         stdout.line(styled('green', '✓ '), `${formatCount(dependents, 'dependent job')} requeued`);
-      }
-      const advice = job && (await change.adviceFor?.(jobs, job));
-      if (advice) {
-        stdout.line('  ', advice);
       }
     }
   }

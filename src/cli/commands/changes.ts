@@ -1,20 +1,17 @@
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
-import { cancelOrWithdraw, pendingMembers, stepsOf } from '../../admin/operator/queries/job.ts';
+import { cancelOrWithdraw } from '../../admin/operator/queries/job.ts';
 import {
   activeStates,
   finishedStates,
   type BulkAnswer,
   type BulkOptions,
-  type JobKey,
   type Jobs,
   type ScopedJobs,
 } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
-import { formatCount } from '../output/format.ts';
 import type { Change } from './change-jobs.ts';
 import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from './failure-group.ts';
-import { batchArgs } from './step-table.ts';
 
 const notFound = { not_found: 'was not found' };
 const requeueResults = {
@@ -102,19 +99,10 @@ const cancel: Change = {
     finished: 'has already finished',
     ...notFound,
   },
-  adviceFor: offerToCancelMembers,
   changeMany: (jobs, filter, options, values) =>
     jobs.admin.cancelAll(filter, { ...options, ...cancelReasonOf(values) }),
   doneText: 'cancelled (for running jobs, cancellation was requested)',
 };
-
-async function offerToCancelMembers(jobs: Jobs, owner: JobKey): Promise<string | null> {
-  const pending = pendingMembers(await stepsOf(jobs.scope(owner.scope), owner.id));
-
-  return pending === 0
-    ? null
-    : `It has ${formatCount(pending, 'pending batch member')}. To cancel its members too, run: cancel ${batchArgs(owner)}`;
-}
 
 function cancelReasonOf(values: OptionValues) {
   const reason = values.text('because');

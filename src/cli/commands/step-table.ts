@@ -84,6 +84,6 @@ function previewOf(step: TimelineEntry, redactor: StepRedactor): string {
 }
 
 /** The options that select the members of a job's batches, for a command that the user may copy. */
-export function batchArgs({ scope, id }: JobKey): string {
+function batchArgs({ scope, id }: JobKey): string {
   return `--batch-of=${shellQuote(id)}${scope === '' ? '' : ` --scope=${shellQuote(scope)}`}`;
 }

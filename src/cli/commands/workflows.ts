@@ -10,7 +10,7 @@ import { signal } from './signal.ts';
 const cancelWorkflow: Command = {
   name: 'cancel-workflow',
   args: 'ID',
-  summary: 'Cancels a job and all members of its batches, including nested ones.',
+  summary: 'Like cancel, but also cancels the batch members of a job that has succeeded.',
   options: { scope: filterOptions.scope! },
   examples: ['cancel-workflow import-7'],
   isReadOnly: false,

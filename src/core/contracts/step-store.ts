@@ -49,14 +49,6 @@ export interface StepStore {
   /** Reads the rounds of a signal without locks, so the result may be outdated. Its cost doesn't depend on their number. */
   rounds(key: JobKey, name: string): Promise<StoredRounds>;
 
-  /**
-   * Marks a job for as long as `cancelWorkflow()` is cancelling its descendants, so that its cancel job and theirs wait
-   * for their members, and can finish that work after a crash.
-   *
-   * @returns false if the job has stored neither `onCancel` nor a batch. A role that can't change steps marks nothing
-   */
-  markCancellingMembers(key: JobKey, isMarked: boolean): Promise<boolean>;
-
   readonly batches: BatchStore;
 }
 
@@ -98,11 +90,29 @@ export interface BatchStore {
   count(scope: string, batch: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts>;
   /** Those of the jobs that have a batch. */
   ownersAmong(scope: string, ids: readonly string[]): Promise<string[]>;
+  /** Yields the members of a job's batches in pages, except those that an active owner without a cancel request has. */
+  releasedMembers(owner: JobKey): AsyncIterable<readonly Member[]>;
+  /** Some of the jobs that have the mark of their cancel's commit (see `cancellingMark`). */
+  markedOwners(limit: number): Promise<JobKey[]>;
+  /** Call when all members of the job are cancelled, or need no longer be. */
+  unmarkOwner(owner: JobKey): Promise<void>;
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;
-  /** The ids of the jobs that have this one in a batch. A batch is `done` once its wait has ended, perhaps by a timeout. */
-  ownersOf(scope: string, id: string, state: 'open' | 'done'): Promise<string[]>;
+  /** The ids of the jobs that have this one in an open batch. */
+  ownersOf(scope: string, id: string): Promise<string[]>;
   /** Null if the job has ended or doesn't exist. */
   pendingJob(scope: string, id: string): Promise<PendingJob | null>;
+}
+
+/** A member of a batch. `stopping`: it is running, and has a cancel request. */
+export interface Member {
+  readonly id: string;
+  readonly status: 'uncancelled' | 'stopping' | 'ended';
+}
+
+/** What the built-in stores accept in `cancelAll()`. */
+export interface BriefWait {
+  /** Answers `not_found` for a job that stays locked, so that an application's transaction can't hold up the caller. */
+  readonly waitsBriefly?: boolean;
 }
 
 /** What can keep a job from starting. */

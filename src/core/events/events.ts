@@ -179,8 +179,8 @@ export interface EventFields {
 }
 
 /**
- * The name of a background loop. Besides those listed, an executor has `'recover_merges'`, `'unserved'`,
- * `'prune_history'`, `'statistics'` and `'problems'`, and the outbox relay has `'relay'`.
+ * The name of a background loop. Besides those listed, an executor has `'recover_merges'`, `'cancel_members'`,
+ * `'unserved'`, `'prune_history'`, `'statistics'` and `'problems'`, and the outbox relay has `'relay'`.
  */
 export type ExecutorLoop =
   | 'claim'

@@ -118,13 +118,6 @@ export function cancelJobLookup(metadataTexts: readonly unknown[]): (job: Defini
     executors.map(byDefinition => byDefinition?.get(definitionKeyText(definition))).find(Boolean) ?? null;
 }
 
-/** The definitions that these executors handle, as `definitionKeyText`. Never throws. */
-export function handledDefinitions(metadataTexts: readonly unknown[]): Set<string> {
-  const keysIn = (metadata: unknown) => (metadata as ExecutorMetadata).definitions.map(definitionKeyText);
-
-  return new Set(metadataTexts.flatMap(text => readStored(text, keysIn) ?? []));
-}
-
 /**
  * How to recover a job of the executor with this metadata. A batch handler has no effects outside its transaction, but
  * the process that stored the job didn't know its handler. Never throws.

@@ -1,38 +1,113 @@
 import type { JobKey } from '../basics/job-key.ts';
-import type { JobFilter, ListedJob } from '../contracts/job-queries.ts';
+import type { Logger } from '../basics/logger.ts';
+import type { DoneBy } from '../contracts/audit-queries.ts';
+import type { BriefWait } from '../contracts/step-store.ts';
 import type { Store } from '../contracts/store.ts';
-import type { JobSnapshot } from '../job/snapshot.ts';
+import { emitCancelled, isCancelled, type EventEmitter } from '../events/event-stream.ts';
+import { nextTurn } from '../loops/waiting.ts';
 
-type MemberStore = Pick<Store, 'list' | 'steps'>;
+export interface MemberStores {
+  readonly jobs: Pick<Store, 'get' | 'cancelAll' | 'noteCall' | 'steps'>;
+  readonly events: EventEmitter;
+}
 
-const membersPerPage = 200;
+/** The stores of a call that cancels jobs. */
+export interface CancelStores extends MemberStores {
+  readonly logger: Logger;
+  /** Set if `jobs` is in the caller's transaction. Runs `work` after its commit, with stores outside it. */
+  readonly afterCommit?: (work: (stores: CancelStores) => Promise<void>) => void;
+}
+
+export interface MemberCancel extends DoneBy, BriefWait {
+  readonly reason?: string | undefined;
+  /** Asked before each page of members. */
+  readonly mayContinue?: () => boolean;
+}
+
+export interface CancelledMembers {
+  /** How many members this call has cancelled, or asked to stop. */
+  readonly changed: number;
+  /** `incomplete`: some may not be cancelled yet. `stopping`: all are, but some are still running. */
+  readonly status: 'incomplete' | 'stopping' | 'ended';
+}
 
 /**
- * Yields the ids of a job and of its descendants that have a batch, from the top down. It looks below an owner only after
- * the caller has dealt with that owner's members. A cancel request refuses the checkpoints that add members, so the
- * batches of those that the caller has cancelled are complete.
+ * Follows a call that has cancelled these jobs. The members get transactions of their own, because a batch can have
+ * 100,000. Never rejects: the cancel has committed, and has marked the owners for maintenance.
  */
-export async function* batchOwners(store: MemberStore, { scope, id }: JobKey, hasTimeout = false) {
-  const { batches } = store.steps;
-  const owners = new Set(await batches.ownersAmong(scope, [id]));
+export async function afterCancel(
+  stores: CancelStores,
+  cancelled: readonly JobKey[],
+  { actor }: DoneBy,
+): Promise<void> {
+  if (cancelled.length > 0 && stores.afterCommit !== undefined) {
+    return stores.afterCommit(outside => afterCancel(outside, cancelled, { actor }));
+  }
 
-  for (const batchOf of owners) {
-    yield batchOf;
-    for await (const members of pagesOf(store, { scope, batchOf }, hasTimeout)) {
-      const started = members.filter(job => job.attemptCount > 0).map(job => job.id);
-      (await batches.ownersAmong(scope, started)).forEach(owner => owners.add(owner));
+  try {
+    for (const [scope, keys] of Map.groupBy(cancelled, key => key.scope)) {
+      const ids = keys.map(key => key.id);
+      for (const id of await stores.jobs.steps.batches.ownersAmong(scope, ids)) {
+        await finishCancel(stores, { scope, id }, { actor });
+      }
     }
+  } catch (error) {
+    stores.logger.warn(
+      { event: 'resolve_committed_failed', error },
+      'could not cancel the batch members of a cancelled job; the next maintenance run will cancel them',
+    );
   }
 }
 
-export async function* pagesOf(
-  store: MemberStore,
-  filter: JobFilter,
-  hasTimeout = false,
-): AsyncGenerator<JobSnapshot[]> {
-  let page: ListedJob[] = [];
-  do {
-    page = await store.list(filter, { after: page.at(-1)?.position ?? null, limit: membersPerPage, hasTimeout });
-    yield page.map(({ job }) => job);
-  } while (page.length === membersPerPage);
+/** Cancels the members of a job, unless its cancel was rolled back, or it has been retried since. */
+export async function finishCancel(stores: MemberStores, owner: JobKey, how: MemberCancel): Promise<CancelledMembers> {
+  const job = await stores.jobs.get(owner);
+  if (job?.cancelRequestedAt) {
+    return cancelMembers(stores, owner, { ...how, reason: job.cancelReason ?? undefined });
+  }
+
+  await stores.jobs.steps.batches.unmarkOwner(owner);
+  return { changed: 0, status: 'ended' };
+}
+
+/**
+ * Cancels the members of a job's batches at any depth, also below members that have succeeded. It reads a member's
+ * batches only after cancelling it: a cancel request refuses the checkpoints that add members, so those are complete.
+ */
+export async function cancelMembers(
+  { jobs, events }: MemberStores,
+  { scope, id: rootId }: JobKey,
+  { mayContinue = () => true, ...how }: MemberCancel,
+): Promise<CancelledMembers> {
+  const { batches } = jobs.steps;
+  const owners = new Set([rootId]);
+  let [changed, isStopping, isComplete] = [0, false, true];
+  let callId: string | null | undefined;
+
+  for (const id of owners) {
+    for await (const members of batches.releasedMembers({ scope, id })) {
+      if (!mayContinue()) return { changed, status: 'incomplete' };
+
+      const keys = members.filter(({ status }) => status === 'uncancelled').map(({ id }) => ({ scope, id }));
+      if (keys.length > 0 && how.actor) {
+        const details = { filter: { batchOf: rootId } };
+        callId ??= await jobs.noteCall({ actor: how.actor, action: 'cancel', scope, details });
+      }
+
+      const answers = await jobs.cancelAll(keys, { ...how, callId: callId ?? undefined });
+      keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
+      changed += answers.filter(isCancelled).length;
+      isStopping ||= answers.includes('requested') || members.some(({ status }) => status === 'stopping');
+      isComplete &&= !(how.waitsBriefly && answers.includes('not_found'));
+
+      const ids = members.map(member => member.id);
+      (await batches.ownersAmong(scope, ids)).forEach(owner => owners.add(owner));
+      // SQLite is synchronous: yield to the event loop between pages.
+      await nextTurn();
+    }
+  }
+  if (!isComplete) return { changed, status: 'incomplete' };
+
+  for (const id of owners) await batches.unmarkOwner({ scope, id });
+  return { changed, status: isStopping ? 'stopping' : 'ended' };
 }

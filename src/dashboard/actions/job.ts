@@ -1,10 +1,8 @@
-import type { Control, JobKey } from '../../index.ts';
+import type { Control } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { cancelOrWithdraw, stepsOf } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl } from '../pages/page.ts';
-import { cancelMembersQuery } from '../queries/job-list.ts';
 import { invalidValue } from '../http/http-errors.ts';
-import type { Query } from '../links.ts';
 import type { ActionName } from '../access/access.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
 
@@ -95,9 +93,6 @@ export const cancel = jobAction('cancel', {
     const reason = form.get('reason')?.trim();
     return cancelOrWithdraw(jobs, id, { actor, ...(reason && { reason }) });
   },
-  // A batch can have 100,000 members, so they get the preview and the confirmation of a bulk action.
-  next: (key, form, result) =>
-    form.get('members') === 'yes' && result !== 'not_found' ? cancelMembersQuery(key) : null,
 });
 
 export const markSucceeded = jobAction('mark-succeeded', {
@@ -133,18 +128,16 @@ export const purge: Action = {
 interface JobActionOptions<Code extends string> {
   readonly notices: Readonly<Record<Code, ResultNotice>>;
   readonly act: (jobs: Control, id: string, form: URLSearchParams, actor: string) => Promise<Code>;
-  /** The page to continue on. @default the job's page */
-  readonly next?: (key: JobKey, form: URLSearchParams, result: NoInfer<Code>) => Query | null;
 }
 
 /** Creates an action on the job that the page's URL identifies. */
-function jobAction<Code extends string>(name: ActionName, { notices, act, next }: JobActionOptions<Code>): Action {
+function jobAction<Code extends string>(name: ActionName, { notices, act }: JobActionOptions<Code>): Action {
   return {
     notices,
     run: async (context, form): Promise<ActionResult> => {
       const { scope, id } = jobKeyFromUrl(context);
       const result = await act(context.authorized.in(scope), id, form, context.access.actor);
-      return { to: next?.({ scope, id }, form, result) ?? { page: 'job', scope, id }, code: `${name}.${result}` };
+      return { to: { page: 'job', scope, id }, code: `${name}.${result}` };
     },
   };
 }

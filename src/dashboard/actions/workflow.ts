@@ -1,5 +1,4 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { timeLimited } from '../../core/internal-api/keys.ts';
 import { InvalidOptionError, SignalRefusedError, type JobDetails, type TimelineEntry } from '../../index.ts';
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
@@ -93,7 +92,7 @@ export const cancelWorkflow: Action = {
   },
   run: async context => {
     const { scope, id } = jobKeyFromUrl(context);
-    const options = { actor: context.access.actor, [timeLimited]: true };
+    const options = { actor: context.access.actor };
     const { job, descendants } = await context.authorized.in(scope).cancelWorkflow(id, options);
 
     return {

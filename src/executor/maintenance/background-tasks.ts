@@ -13,7 +13,7 @@ import { ClockCheck } from './clock-check.ts';
 import { DeclaredSchedules, pruneUndeclared, ScheduleRepair } from './declared-schedules.ts';
 import type { LeaseKeeper } from './lease.ts';
 import { Maintenance, type MaintenancePart, type TaskProgress } from './maintenance.ts';
-import { MergeSweep, resolveAwaiting, turnsPerSweep } from './sweeps.ts';
+import { MergeSweep, resolveAwaiting, sweepMembers, turnsPerSweep } from './sweeps.ts';
 import { AuxiliaryPruner, Pruner, type AuxiliaryPrunerParts } from './pruner.ts';
 import { recoverLapsed } from './recovery.ts';
 import { Scheduler } from './scheduler.ts';
@@ -102,10 +102,15 @@ export class BackgroundTasks {
   }
 
   #steps(): MaintenancePart[] {
-    const { store, options, unknown, statistics } = this.#parts;
+    const { store, options, unknown, statistics, handlers, events } = this.#parts;
     const pruning = { ...this.#parts, retention: options.retention, clockCheck: this.clockCheck };
     const [pruner, auxiliaryPruner] = [new Pruner(pruning), new AuxiliaryPruner(pruning)];
     const merges = new MergeSweep(store);
+    const members: MaintenancePart = {
+      name: 'cancel_members',
+      every: 1,
+      run: mayContinue => sweepMembers({ jobs: store, events }, mayContinue),
+    };
 
     return [
       { name: 'recover_lapsed', every: 1, run: () => this.#recoverLapsed(merges) },
@@ -113,6 +118,7 @@ export class BackgroundTasks {
       { name: 'fire', every: 1, run: () => this.#maintainSchedules() },
       { name: 'resolve', every: turnsPerSweep, run: () => resolveAwaiting(store) },
       { name: 'recover_merges', every: 1, run: mayContinue => merges.run(mayContinue) },
+      ...(handlers.hasSteps ? [members] : []),
       { name: 'prune', every: 1, run: mayContinue => this.#prune(pruner, mayContinue) },
       { name: 'prune_keys', every: 120, run: mayContinue => auxiliaryPruner.pruneKeys(mayContinue) },
       { name: 'prune_history', every: 240, run: mayContinue => auxiliaryPruner.pruneHistory(mayContinue) },

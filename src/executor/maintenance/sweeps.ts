@@ -1,5 +1,6 @@
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { MergingStore } from '../../core/contracts/store.ts';
+import { finishCancel, type MemberStores } from '../../core/rules/workflow-members.ts';
 import type { TaskProgress } from './maintenance.ts';
 
 /**
@@ -18,6 +19,28 @@ export async function resolveAwaiting(store: Pick<JobStore, 'resolve'>): Promise
   do {
     moved = await store.resolve({ limit: pageSize });
   } while (moved.queued + moved.cancelled >= pageSize);
+}
+
+/**
+ * Cancels the batch members that a crash has left behind their cancelled owners. Normally, the cancelling call does.
+ *
+ * @throws the first error of an owner, after trying the others
+ */
+export async function sweepMembers(stores: MemberStores, mayContinue = () => true): Promise<TaskProgress> {
+  const owners = await stores.jobs.steps.batches.markedOwners(pageSize);
+  const errors: unknown[] = [];
+
+  for (const owner of owners) {
+    if (!mayContinue()) break;
+    await finishCancel(stores, owner, { waitsBriefly: true, mayContinue }).catch((error: unknown) =>
+      errors.push(error),
+    );
+  }
+  if (errors.length > 0) {
+    throw errors[0];
+  }
+
+  return owners.length === pageSize || (owners.length > 0 && !mayContinue()) ? 'backlog' : 'done';
 }
 
 /**

@@ -81,7 +81,7 @@ async function ownersFrom(batches: BatchStore, { scope, id }: JobKey): Promise<M
     if (job === null) continue;
 
     keys.set(each, job.limitKey);
-    for (const above of await batches.ownersOf(scope, each, 'open')) if (ids.size < maxLookups) ids.add(above);
+    for (const above of await batches.ownersOf(scope, each)) if (ids.size < maxLookups) ids.add(above);
   }
 
   return keys;

@@ -22,7 +22,6 @@ const forbiddenEvents = [
   'dead_letter_not_kept',
   'message_stopped',
   'message_rejected',
-  'on_cancel_unreadable',
   'replay_source_ambiguous',
   'topic_recreated',
 ];

@@ -1,6 +1,15 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { randomUUID } from 'node:crypto';
-import { defineJob, defineWorkflow, jobEntities, Jobs, SnoozeError, type JobOf } from '../../../src/index.ts';
+import { definitionsMetadata } from '../../../src/core/rules/executor-metadata.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  jobEntities,
+  Jobs,
+  SchemaMissingError,
+  SnoozeError,
+  type JobOf,
+} from '../../../src/index.ts';
 import { Log } from '../../executor/support/log.ts';
 import { createUser } from '../../support/mysql.ts';
 import { closeOrm, dbNameOf, isMysql, openOrm, postgresUrl } from '../../support/orm.ts';
@@ -10,7 +19,6 @@ import { forEachDatabase, type Em } from './support.ts';
 const undo = defineJob<null>()({ name: 'undo' });
 const plain = defineJob<null>()({ name: 'plain' });
 const book = defineWorkflow<null>()({ name: 'book', steps: [], signals: { accepted: true }, onCancel: undo });
-const owner = defineWorkflow<null>()({ name: 'owner', steps: ['stage', 'members'] });
 const someColumns = { durable_job_step: 'select (job_id, name, state)' };
 
 type Cancel = (jobs: Jobs<Em>, em: Em) => Promise<unknown>;
@@ -72,69 +80,46 @@ forEachDatabase(
       await world.drain(world.jobs.handler(book, wait));
     }
 
-    describe('a role that may read only some columns of steps', () => {
-      test.each(cancels)('gets the cancel job of %s from an active executor', async (_, cancel) => {
+    describe.each([
+      ['only some columns of steps', someColumns, SchemaMissingError],
+      ['no steps', { durable_job_step: null }, SchemaMissingError],
+      ["steps, but can't write them,", { durable_job_step: 'select' }, /denied/],
+    ])('a role that may read %s', (_, limited, error) => {
+      test.each(cancels)('is refused %s of a workflow, and changes nothing', async (_, cancel) => {
         await aWaitingBooking();
-        await world.start([world.jobs.handler(book, wait)]);
-        const { jobs, em, log } = await asRole(someColumns);
+        const { jobs, em } = await asRole(limited);
 
-        await cancel(jobs, em);
+        await expect(cancel(jobs, em)).rejects.toThrow(error);
 
-        expect(await world.stateOf('j')).toBe('cancelled');
-        expect(await cancelJobs()).toHaveLength(1);
-        expect(log.troubles).toEqual([]);
+        expect([await world.stateOf('j'), await cancelJobs()]).toEqual(['queued', []]);
       });
+    });
 
-      test('explains, cancels and retries a job that has had an attempt', async () => {
+    describe("a role that can't read steps", () => {
+      test("cancels a job that hasn't begun, and explains and retries one that has", async () => {
         await aSnoozedJob();
-        const { jobs } = await asRole({ ...someColumns, durable_job_attempt: 'select (job_id)' });
+        await world.jobs.cancel('j');
+        await world.jobs.submit(plain.create(null, { id: 'k' }));
+        const { jobs, log } = await asRole({ ...someColumns, durable_job_attempt: 'select (job_id)' });
 
-        expect(await jobs.whyWaiting('j')).toMatchObject({ reason: 'due_later' });
-        expect(await jobs.cancel('j')).toBe('cancelled');
         expect(await jobs.whyWaiting('j')).toMatchObject({ reason: 'not_waiting' });
-        expect(await jobs.retry('j')).toBe('queued');
-      });
-    });
-
-    test.each([
-      ['some columns of steps', someColumns, false],
-      ['no steps', { durable_job_step: null }, false],
-      ['some columns of steps and executors', { ...someColumns, durable_executor: 'select (id, state)' }, true],
-    ])('a role that reads %s warns once if it sees no executor for the job', async (_, limited, hasExecutor) => {
-      await aWaitingBooking('j');
-      await aWaitingBooking('k');
-      await world.start([hasExecutor ? world.jobs.handler(book, wait) : world.jobs.handler(plain, () => {})]);
-      const { jobs, log } = await asRole(limited);
-
-      expect([await jobs.cancel('j'), await jobs.cancel('k')]).toEqual(['cancelled', 'cancelled']);
-      expect(log.of('on_cancel_unreadable')).toMatchObject([{ level: 'warn', id: 'j', name: 'book' }]);
-    });
-
-    describe('a role that may read steps but not write them', () => {
-      const readOnly = { durable_job_step: 'select' };
-
-      test('cancels a workflow without `onCancel`, and its members', async () => {
-        await world.jobs.submit(owner.create(null, { id: 'j' }));
-        await world.drain(
-          world.jobs.handler(owner, async job => {
-            await job.transactionalStep('stage', em => job.stageBatch(em, 'members', [plain.create(null)]));
-            await job.waitForBatch('members', aDay);
-          }),
-        );
-        const { jobs, log } = await asRole(readOnly);
-
-        expect(await jobs.cancelWorkflow('j')).toEqual({ job: 'cancelled', descendants: 1 });
-        expect(log.troubles).toEqual([]);
+        expect([await jobs.retry('j'), await jobs.cancel('k'), log.troubles]).toEqual(['queued', 'cancelled', []]);
       });
 
-      test.each(cancels)('is refused %s of a workflow with `onCancel`, and changes nothing', async (_, cancel) => {
+      test("enqueues the cancel job when it recovers a stopped executor's workflow", async () => {
         await aWaitingBooking();
-        const { jobs, em } = await asRole(readOnly);
+        await world.jobs.runNow('j');
+        const { store } = world.jobs;
+        const metadata = { ...definitionsMetadata([book]), queues: null, concurrency: 1 };
+        await store.register({ id: 'dead', name: 'dead', host: 'h', leaseUntil: null, metadata });
+        const attempt = await store.tryStart({ scope: '', id: 'j' }, 'dead');
+        await store.retire('dead');
+        const { jobs } = await asRole({ durable_job_step: null });
 
-        await expect(cancel(jobs, em)).rejects.toThrow(/denied/);
+        expect(await jobs.cancel('j')).toBe('requested');
+        await jobs.store.recover([attempt!], { requeue: 'declared', reason: 'lease_lapsed' });
 
-        expect(await world.stateOf('j')).toBe('queued');
-        expect(await cancelJobs()).toEqual([]);
+        expect([await world.stateOf('j'), (await cancelJobs()).length]).toEqual(['cancelled', 1]);
       });
     });
 

@@ -1,10 +1,11 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { BatchStore } from '../../../src/core/contracts/step-store.ts';
-import { defineJob, defineWorkflow, InvalidOptionError, type ExecutorOptions, type JobOf } from '../../../src/index.ts';
-import { latch } from '../../executor/support/latch.ts';
+import { defineJob, defineWorkflow, InvalidOptionError, PermanentError, type JobOf } from '../../../src/index.ts';
+import { testJobs } from '../../../src/testing/index.ts';
+import { aborted, latch } from '../../executor/support/latch.ts';
 import { until } from '../../support/until.ts';
-import { fail, tap } from './flow.ts';
-import { forEachStore, inMemory, type Em, type StepWorld } from './support.ts';
+import { aDay, fail, flow, given, ignore, member, tap, type Flow } from './flow.ts';
+import { forEachDatabase, forEachStore, type Em, type StepWorld } from './support.ts';
 
 /** The number of levels of workflows below this one. Those of the last level have rooms as members. */
 type Levels = number;
@@ -13,7 +14,6 @@ const undo = defineJob<Levels>()({ name: 'undo', maxAttempts: 1 });
 const room = defineJob<null>()({ name: 'room' });
 const trip = defineWorkflow<Levels>()({ name: 'trip', steps: ['stage', 'parts'], onCancel: undo });
 const tour = defineWorkflow<Levels>()({ name: 'tour', steps: ['stage', 'parts'] });
-const stopping = { name: 'undo', steps: ['stop'] } as const;
 const minute = 60_000;
 
 function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
@@ -22,7 +22,7 @@ function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
   const travel = async (job: Omit<JobOf<typeof trip, Em>, 'name'>) => {
     const part = job.payload === 0 ? room.create(null, { id: 'room' }) : trip.create(job.payload - 1, { id: 'leg' });
     await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
-    await job.waitForBatch('parts', { timeout: `${job.id === 'trip' ? 1 : 2}d` });
+    await job.waitForBatch('parts', aDay);
   };
   const handlers = {
     trip: jobs.handler(trip, travel),
@@ -31,7 +31,7 @@ function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
     undo: jobs.handler(undo, job => void effects.push(`undone ${job.failure!.id}`)),
   };
   const submit = async (levels: Levels) => {
-    await jobs.submit(root.create(levels, { id: 'trip' }));
+    await jobs.submit(root.create(levels, { id: 'trip', subject: 'order' }));
     await world.drain(handlers.trip, handlers.tour);
   };
 
@@ -56,327 +56,327 @@ function tripsOf(world: StepWorld, root: typeof trip | typeof tour = trip) {
   };
 }
 
-/** Cancels only the root, and returns once its cancel job has cancelled the running room and is waiting for it. */
-async function stoppingTrip(world: StepWorld, { levels = 0, timeout = '1h', options = {} }: Stopping = {}) {
-  const trips = tripsOf(world);
-  await trips.withRunningRoom(levels);
-  await world.jobs.cancel('trip');
-  const id = await trips.cancelJobId();
-  const handler = world.jobs.handler(defineWorkflow<Levels>()({ ...stopping, timeout }), async job => {
-    if (job.failure!.id !== 'trip') return;
-    await job.step('stop', () => world.jobs.cancelWorkflow('trip'), { maxAttempts: 1 });
-    trips.effects.push('undone');
-  });
-
-  // Each check of the members reads the mark.
-  let checks = 0;
-  tap(world.steps, 'history', call => (checks++, call()));
-  const executor = await world.start([handler], { concurrency: 1, ...options });
-  await until(async () => (await world.jobs.get('room'))!.cancelRequestedAt !== null);
-  checks = 0;
-  await until(() => checks >= 2 || trips.effects.length > 0);
-
-  return { ...trips, id, handler, executor };
-}
-
-interface Stopping {
-  readonly levels?: Levels;
-  readonly timeout?: number | '1h';
-  readonly options?: Partial<ExecutorOptions<Em>>;
-}
+const all = { limit: 'all' } as const;
 
 forEachStore(world => {
-  describe('`cancelWorkflow()` in a cancel job', () => {
-    test.each([0, 1])('waits for the running members (%i levels between)', async levels => {
-      const { endRoom, effects, id } = await stoppingTrip(world, { levels });
+  const statesOf = (...ids: string[]) => Promise.all(ids.map(id => world.stateOf(id)));
 
-      await endRoom();
-      await world.settled(id);
+  test.each<[string, () => Promise<unknown>]>([
+    ['cancel()', () => world.jobs.cancel('trip', { reason: 'withdrawn' })],
+    ['cancelAll()', () => world.jobs.admin.cancelAll({ ids: ['trip'] }, { ...all, reason: 'withdrawn' })],
+    ['cancelBySubject()', () => world.jobs.cancelBySubject('order', { reason: 'withdrawn' })],
+    ['cancelWorkflow()', () => world.jobs.cancelWorkflow('trip', { reason: 'withdrawn' })],
+  ])('`%s` cancels the members at any depth, without an executor', async (_, cancel) => {
+    await tripsOf(world, tour).submit(1);
 
-      expect([effects, await world.stateOf(id), world.log.troubles]).toEqual([['reserved', 'undone'], 'succeeded', []]);
-    });
+    await cancel();
 
-    test('returns after five minutes, and the job warns if the member runs on', async () => {
-      const { endRoom, effects, id } = await stoppingTrip(world);
-
-      world.clock.advance(5 * minute);
-      await until(() => world.log.of('batch_still_running').length > 0 && effects.length > 0);
-      await world.settled(id).finally(endRoom);
-
-      expect(effects).toEqual(['undone', 'reserved']);
-    });
-
-    test('is interrupted by a shutdown, and the retry waits instead', async () => {
-      const trips = await stoppingTrip(world, { options: { drainTimeout: 1 } });
-
-      await trips.executor.stop();
-      expect(await world.stateOf(trips.id)).toBe('interrupted');
-      await world.jobs.resurrect(trips.id);
-      await world.drain(trips.handler);
-      await trips.endRoom();
-      world.clock.advance(minute);
-      await world.drain(trips.handler);
-
-      expect([trips.effects, await world.stateOf(trips.id)]).toEqual([['reserved', 'undone'], 'succeeded']);
-    });
+    expect(await world.jobs.get('room')).toMatchObject({ state: 'cancelled', cancelReason: 'withdrawn' });
+    expect(world.eventsOf('cancel_requested').map(({ id }) => id)).toEqual(['trip', 'leg', 'room']);
+    expect([await world.steps.batches.markedOwners(10), world.log.troubles]).toEqual([[], []]);
+    expect((await world.jobs.steps('trip')).map(({ name }) => name)).toEqual(['stage', 'parts']);
   });
 
-  test('`cancelWorkflow()` in a failure job waits for the running members too', async () => {
-    const { handlers, effects, endRoom } = tripsOf(world);
-    const doomed = defineWorkflow<Levels>()({
-      name: 'doomed',
-      steps: ['stage', 'parts'],
+  test('`cancel()` reaches the members of a running owner before that has ended', async () => {
+    const released = latch();
+    await world.start([await given(world, job => stageRoom(job).then(() => released.opened))], { abortGrace: '1h' });
+    await until(async () => (await world.stateOf('room')) === 'queued');
+
+    expect([await world.jobs.cancel('j'), await world.stateOf('room').finally(released.open)]).toEqual([
+      'requested',
+      'cancelled',
+    ]);
+  });
+
+  test('`cancel()` reaches the members of a failed owner', async () => {
+    await world.drain(await given(world, job => stageRoom(job).then(() => fail(new PermanentError('No.')))));
+
+    expect([await world.jobs.cancel('j'), await statesOf('j', 'room')]).toEqual([
+      'finished',
+      ['cancelled', 'cancelled'],
+    ]);
+  });
+
+  test('`cancel()` reaches the members of an interrupted owner', async () => {
+    const handler = await given(world, job => stageRoom(job).then(() => aborted(job.signal)), { onInterrupt: 'hold' });
+    const executor = await world.start([handler], { drainTimeout: 1 });
+    await until(async () => (await world.stateOf('room')) === 'queued');
+    await executor.stop();
+    expect(await world.stateOf('j')).toBe('interrupted');
+
+    await world.jobs.cancel('j');
+
+    expect(await statesOf('j', 'room')).toEqual(['cancelled', 'cancelled']);
+  });
+
+  test('only `cancelWorkflow()` reaches the members of an owner that has succeeded', async () => {
+    await world.drain(await given(world, stageRoom));
+
+    expect([await world.jobs.cancel('j'), await world.stateOf('room')]).toEqual(['finished', 'queued']);
+    expect(await world.jobs.cancelWorkflow('j')).toEqual({ job: 'finished', descendants: 1 });
+  });
+
+  test('a failed member is withdrawn, and frees its ordered key', async () => {
+    const entry = defineJob<number>()({
+      name: 'entry',
       maxAttempts: 1,
-      onFailure: undo,
+      limit: { key: () => 'account', ordered: true },
     });
+    const members = [entry.create(1, { id: 'held' }), room.create(null, { id: 'room' })];
+    const handlers = [
+      await given(world, async job => {
+        await job.transactionalStep('a', em => job.stageBatch(em, 'batch', members));
+        await job.sleep('nap', '1d');
+      }),
+      world.jobs.handler(entry, job => void (job.payload === 1 && fail())),
+      world.jobs.handler(room, () => fail(new PermanentError('Sold out.'))),
+    ];
+    await world.drain(...handlers);
+    await world.jobs.submit(entry.create(2, { id: 'next' }));
+    expect(await statesOf('held', 'room')).toEqual(['interrupted', 'failed']);
+
+    await world.jobs.cancel('j');
+    await world.drain(...handlers);
+
+    expect(await statesOf('held', 'room', 'next')).toEqual(['cancelled', 'cancelled', 'succeeded']);
+  });
+
+  test('a job from `jobs.stage()` outlives the workflow', async () => {
+    const handler = await given(world, async job => {
+      await job.transactionalStep('b', async em => void (await world.jobs.stage(em, room.create(null, { id: 'own' }))));
+      await stageRoom(job).then(() => job.sleep('nap', '1d'));
+    });
+    await world.drain(handler);
+
+    await world.jobs.cancel('j');
+
+    expect(await statesOf('room', 'own')).toEqual(['cancelled', 'queued']);
+  });
+
+  test('a member that two workflows share is cancelled with the second', async () => {
+    const handler = await given(world, job => stageRoom(job).then(() => job.waitForBatch('batch', aDay)));
+    await world.jobs.submit(flow.create(null, { id: 'k' }));
+    await world.drain(handler);
+
+    await world.jobs.cancel('j');
+    expect(await world.stateOf('room')).toBe('queued');
+    await world.jobs.cancel('k');
+    expect(await world.stateOf('room')).toBe('cancelled');
+  });
+
+  test('a retried owner counts its cancelled members, and waits for those that were retried too', async () => {
+    const counts: unknown[] = [];
+    const handler = await given(world, async job => {
+      await job.transactionalStep('a', em =>
+        job.stageBatch(em, 'batch', [room.create(null, { id: 'room' }), member.create(1)]),
+      );
+      counts.push(await job.waitForBatch('batch', aDay));
+    });
+    await world.drain(handler);
+    await world.jobs.cancel('j');
+
+    await world.jobs.retry('room');
+    await world.jobs.retry('j');
+    await world.drain(handler, world.jobs.handler(room, ignore));
+
+    expect(counts).toMatchObject([{ total: 2, succeeded: 1, cancelled: 1 }]);
+  });
+
+  test('`cancelWorkflow()` in a failure job waits for the running members, and the job stays failed', async () => {
+    const { handlers, effects, endRoom } = tripsOf(world);
+    const giveUp = defineJob<Levels>()({ name: 'give-up', timeout: 400 });
+    const options = { steps: ['stage', 'parts'], maxAttempts: 1, onFailure: giveUp, onCancel: undo } as const;
+    const doomed = defineWorkflow<Levels>()({ name: 'doomed', ...options });
     const owner = world.jobs.handler(doomed, async job => {
       await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [room.create(null, { id: 'room' })]));
       await until(async () => (await world.stateOf('room')) === 'running');
       throw new Error('No rooms.');
     });
-    const undoing = world.jobs.handler(undo, async () => {
+    const undoing = world.jobs.handler(giveUp, async () => {
       await world.jobs.cancelWorkflow('trip');
       effects.push('undone');
     });
-    let checks = 0;
+    // Each call has a store of its own.
+    const checks = jest.spyOn(Object.getPrototypeOf(world.steps.batches) as BatchStore, 'releasedMembers');
     await world.jobs.submit(doomed.create(0, { id: 'trip' }));
     await world.start([owner, handlers.room, undoing], { abortGrace: '1h' });
-    await until(async () => Boolean((await world.jobs.get('room'))?.cancelRequestedAt));
-    tap(world.steps, 'history', call => (checks++, call()));
-    await until(() => checks >= 2 || effects.length > 0);
+    // The third check comes after the job's `timeout`.
+    await until(() => checks.mock.calls.length >= 3 || effects.length > 0).finally(() => checks.mockRestore());
 
     await endRoom();
     await until(() => effects.length === 2);
 
-    expect(effects).toEqual(['reserved', 'undone']);
+    expect([effects, await world.stateOf('trip')]).toEqual([['reserved', 'undone'], 'failed']);
   });
 
   test('`cancelWorkflow()` refuses an empty id as `cancel()` does', async () => {
     await expect(world.jobs.cancelWorkflow('')).rejects.toThrow(InvalidOptionError);
   });
 
-  /** Makes `cancelWorkflow()` lose its database right after it has cancelled this job. */
-  async function failCancelWorkflowAfter(id: string): Promise<void> {
-    const unsubscribe = world.jobs.events.subscribe(event => {
-      if (event.event !== 'cancel_requested' || event.id !== id) return;
-      // Each call has a store of its own.
-      const read = jest.spyOn(Object.getPrototypeOf(world.steps.batches) as BatchStore, 'ownersAmong');
-      read.mockImplementation(async () => (read.mockRestore(), fail()));
+  describe('a cancel job', () => {
+    test.each([
+      ['its members', 0, ['undone trip']],
+      ["its members' members", 1, ['undone leg', 'undone trip']],
+    ])('waits for %s without using an attempt', async (_, levels, undone) => {
+      const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
+      await withRunningRoom(levels);
+
+      await world.jobs.cancel('trip');
+      for (const ms of [0, 1000, 4 * minute]) await undoAfter(ms);
+      expect(effects).toEqual([]);
+      await endRoom();
+      await undoAfter(5000);
+
+      expect([effects[0], effects.slice(1).sort(), world.log.troubles]).toEqual(['reserved', undone, []]);
     });
 
-    await expect(world.jobs.cancelWorkflow('trip', { reason: 'withdrawn' })).rejects.toThrow('boom');
-    unsubscribe();
-  }
+    test('warns after five minutes, and keeps waiting', async () => {
+      const { withRunningRoom, undoAfter, endRoom, effects, cancelJobId } = tripsOf(world);
+      await withRunningRoom();
+      await world.jobs.cancel('trip');
 
-  test.each([
-    ['its members', 0, ['undone trip']],
-    ["its members' members", 1, ['undone trip', 'undone leg']],
-  ])('after `cancelWorkflow()`, a cancel job waits for %s without using an attempt', async (_, levels, undone) => {
-    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
-    await withRunningRoom(levels);
-
-    await world.jobs.cancelWorkflow('trip');
-    for (const ms of [0, 1000, 4 * minute]) await undoAfter(ms);
-    expect(effects).toEqual([]);
-    await endRoom();
-    await undoAfter(5000);
-
-    expect([effects[0], effects.slice(1).sort()]).toEqual(['reserved', undone.sort()]);
-    expect(world.log.troubles).toEqual([]);
-  });
-
-  test('`whyWaiting()` explains the wait', async () => {
-    const { withRunningRoom, undoAfter, endRoom, cancelJobId } = tripsOf(world);
-    await withRunningRoom();
-    await world.jobs.cancelWorkflow('trip');
-    await undoAfter(0);
-
-    expect(await world.jobs.whyWaiting(await cancelJobId()).finally(endRoom)).toMatchObject({
-      reason: 'due_later',
-      text: expect.stringContaining('waits for the cancelled batch members of its workflow'),
-    });
-  });
-
-  test('it also waits for the members that `cancelAll()` has cancelled with the workflow', async () => {
-    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
-    await withRunningRoom();
-
-    await world.jobs.admin.cancelAll({}, { limit: 'all' });
-    await undoAfter(0);
-    await endRoom();
-    await undoAfter(5000);
-
-    expect(effects).toEqual(['reserved', 'undone trip']);
-  });
-
-  test('it starts in its first attempt if no member is running', async () => {
-    const { submit, undoAfter, effects, cancelJobId } = tripsOf(world);
-    await submit(0);
-
-    expect(await world.jobs.cancelWorkflow('trip')).toEqual({ job: 'cancelled', descendants: 1 });
-    await undoAfter(0);
-
-    expect([effects, (await world.jobs.get(await cancelJobId()))!.attemptCount]).toEqual([['undone trip'], 1]);
-  });
-
-  test('it starts after five minutes beside a member that only it can stop, and warns if that one runs on', async () => {
-    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
-    await withRunningRoom();
-    await world.jobs.cancelWorkflow('trip');
-
-    await undoAfter(5 * minute);
-    await endRoom();
-
-    expect(effects).toEqual(['undone trip', 'reserved']);
-    expect(world.log.of('batch_still_running')).toMatchObject([{ workflowId: 'trip' }]);
-  });
-
-  test.each([0, 1])('after `cancel()` it starts at once, and warns of members (%i levels between)', async levels => {
-    const { submit, undoAfter, effects } = tripsOf(world);
-    await submit(levels);
-
-    await world.jobs.cancel('trip');
-    await undoAfter(0);
-
-    expect([effects, await world.stateOf('room')]).toEqual([['undone trip'], 'queued']);
-    expect(world.log.troubles).toEqual(['batch_still_running']);
-  });
-
-  test("it doesn't warn if it has stopped the members itself", async () => {
-    await tripsOf(world).submit(1);
-    await world.jobs.cancel('trip');
-
-    await world.drain(world.jobs.handler(undo, async job => void (await world.jobs.cancelWorkflow(job.failure!.id))));
-
-    expect([await world.stateOf('room'), world.log.troubles]).toEqual(['cancelled', []]);
-  });
-
-  test('a member that is retried after `cancelWorkflow()` stays queued', async () => {
-    const { submit, undoAfter, effects } = tripsOf(world);
-    await submit(0);
-    await world.jobs.cancelWorkflow('trip');
-    await world.jobs.retry('room');
-
-    await undoAfter(minute);
-
-    expect([effects, await world.stateOf('room')]).toEqual([['undone trip'], 'queued']);
-  });
-
-  test('it finishes a `cancelWorkflow()` that has not reached the members within 30 s, and then waits for them', async () => {
-    const { withRunningRoom, undoAfter, endRoom, effects } = tripsOf(world);
-    await withRunningRoom(1);
-    await failCancelWorkflowAfter('trip');
-
-    await undoAfter(20_000);
-    expect([effects, await world.stateOf('leg')]).toEqual([[], 'queued']);
-    await undoAfter(11_000);
-    expect([effects, await world.jobs.get('leg')]).toMatchObject([
-      [],
-      { state: 'cancelled', cancelReason: 'withdrawn' },
-    ]);
-    await endRoom();
-    await undoAfter(5000);
-
-    expect([effects[0], effects.slice(1).sort()]).toEqual(['reserved', ['undone leg', 'undone trip']]);
-  });
-
-  describe.each([
-    ['with', trip, ['undone leg', 'undone trip']],
-    ['without', tour, ['undone leg']],
-  ])('below a root %s `onCancel`', (_, root, undone) => {
-    test("a member's cancel job waits for the members below it, and cancels them after a crash", async () => {
-      const { submit, undoAfter, effects } = tripsOf(world, root);
-      await submit(1);
-      await failCancelWorkflowAfter('leg');
-
-      await undoAfter(0);
-      expect([effects, await world.stateOf('room')]).toEqual([[], 'queued']);
+      await undoAfter(5 * minute);
+      const why = await world.jobs.whyWaiting(await cancelJobId()).finally(endRoom);
       await undoAfter(minute);
 
-      expect([effects.sort(), await world.stateOf('room')]).toEqual([undone, 'cancelled']);
-      expect((await world.jobs.steps('trip')).map(({ name }) => name)).toEqual(['stage', 'parts']);
+      expect(effects).toEqual(['reserved', 'undone trip']);
+      expect(world.log.of('batch_still_running')).toMatchObject([{ workflowId: 'trip' }]);
+      expect(why!.text).toContain('waits for the cancelled batch members of its workflow');
     });
 
-    test("it also does so after the root's wait for its batch has timed out", async () => {
-      const { submit, undoAfter, effects, handlers } = tripsOf(world, root);
-      await submit(1);
-      world.clock.advance(25 * 60 * minute);
-      await world.drain(handlers.trip, handlers.tour);
-      await failCancelWorkflowAfter('leg');
+    test('starts in its first attempt if no member is running, and may still call `cancelWorkflow()`', async () => {
+      const { submit, cancelJobId } = tripsOf(world);
+      const answers: unknown[] = [];
+      await submit(0);
+      await world.jobs.cancel('trip');
 
-      await undoAfter(0);
+      await world.drain(
+        world.jobs.handler(undo, async () => void answers.push(await world.jobs.cancelWorkflow('trip'))),
+      );
 
-      expect([await world.stateOf('trip'), await world.stateOf('leg'), effects]).toEqual([
-        'succeeded',
-        'cancelled',
-        [],
-      ]);
+      expect(answers).toEqual([{ job: 'cancelled', descendants: 0 }]);
+      expect(await world.jobs.get(await cancelJobId())).toMatchObject({ state: 'succeeded', attemptCount: 1 });
     });
 
-    test('no cancel job waits or cancels members once `cancelWorkflow()` has returned', async () => {
-      const { submit, undoAfter, effects } = tripsOf(world, root);
-      await submit(1);
-      await world.jobs.cancelWorkflow('trip');
+    test('first cancels a member that was retried', async () => {
+      const { submit, undoAfter, effects } = tripsOf(world);
+      await submit(0);
+      await world.jobs.cancel('trip');
       await world.jobs.retry('room');
 
-      await undoAfter(minute);
+      await undoAfter(0);
 
-      expect([effects.sort(), await world.stateOf('room')]).toEqual([undone, 'queued']);
+      expect([effects, await world.stateOf('room')]).toEqual([['undone trip'], 'cancelled']);
     });
-  });
 
-  test("the mark that a crash has left on a root doesn't count after its retry", async () => {
-    const { submit, undoAfter, effects } = tripsOf(world, tour);
-    await submit(1);
-    await failCancelWorkflowAfter('trip');
-    await world.jobs.retry('trip');
+    test("doesn't use its only attempt if it can't read the members", async () => {
+      const { submit, effects, handlers, cancelJobId } = tripsOf(world);
+      await submit(0);
+      await world.jobs.cancel('trip');
+      let reads = 0;
+      tap(world.steps.batches, 'ownersAmong', async call => (reads++ === 0 ? fail() : call()));
 
-    await world.jobs.cancel('leg');
-    await undoAfter(minute);
+      await world.start([handlers.undo]);
+      const id = await cancelJobId();
+      await world.settled(id);
+      await world.jobs.runNow(id);
+      await world.settled(id, 2);
 
-    expect([effects, await world.stateOf('room')]).toEqual([['undone leg'], 'queued']);
-  });
-
-  test("a failed read of the members doesn't use the job's only attempt", async () => {
-    const { submit, effects, handlers, cancelJobId } = tripsOf(world);
-    await submit(0);
-    await world.jobs.cancelWorkflow('trip');
-    let reads = 0;
-    tap(world.steps.batches, 'ownersAmong', async call => (reads++ === 0 ? fail() : call()));
-
-    await world.start([handlers.undo]);
-    const id = await cancelJobId();
-    await world.settled(id);
-    await world.jobs.runNow(id);
-    await world.settled(id, 2);
-
-    expect([effects, world.log.troubles]).toEqual([['undone trip'], ['checkpoint_failed']]);
+      expect([effects, world.log.troubles]).toEqual([['undone trip'], ['checkpoint_failed']]);
+    });
   });
 });
 
-// These take real seconds, and no store decides them.
-inMemory(world => {
-  test("a cancel job's wait in `cancelWorkflow()` outlasts its `timeout`, and logs a warning after 5 s", async () => {
-    const { endRoom, effects, id } = await stoppingTrip(world, { timeout: 2000 });
+forEachDatabase(world => {
+  const cancelIn = (em: Em) => world.jobs.in(em).cancel('trip');
 
-    await until(() => world.log.troubles.length > 0).finally(endRoom);
-    await world.settled(id);
+  describe('`in(em).cancel()`', () => {
+    test('changes only the owner in the transaction, and the members before the commit resolves', async () => {
+      await tripsOf(world).submit(1);
 
-    expect([effects, await world.stateOf(id)]).toEqual([['reserved', 'undone'], 'succeeded']);
-    expect(world.log.of('batch_still_running')).toMatchObject([{ id, workflowId: 'trip' }]);
-  });
+      await world.orm.em.fork().transactional(async em => {
+        await cancelIn(em);
+        expect((await world.jobs.in(em).get('leg'))!.state).toBe('queued');
+      });
 
-  test("a cancel job's `timeout` applies again after that wait", async () => {
-    const { withRunningRoom, endRoom, cancelJobId } = tripsOf(world);
-    await withRunningRoom();
-    await world.jobs.cancel('trip');
-    const handler = world.jobs.handler(defineJob<Levels>()({ name: 'undo', timeout: 500 }), async job => {
-      await Promise.all([world.jobs.cancelWorkflow('trip'), endRoom()]);
-      await until(() => job.signal.aborted);
+      expect(await world.stateOf('room')).toBe('cancelled');
     });
 
-    await world.start([handler]);
+    test.each(['transaction', 'savepoint'])('cancels nothing if its %s is rolled back', async level => {
+      await world.drain(await given(world, job => stageRoom(job).then(() => fail(new PermanentError('No.')))));
+      const rollBack = (em: Em) =>
+        em
+          .transactional(inside =>
+            world.jobs
+              .in(inside)
+              .cancel('j')
+              .then(() => fail()),
+          )
+          .catch(ignore);
 
-    expect(await world.settled(await cancelJobId())).toMatchObject({ failureReason: 'timeout' });
+      await (level === 'savepoint' ? world.orm.em.fork().transactional(rollBack) : rollBack(world.orm.em.fork()));
+
+      expect([await world.stateOf('room'), await world.steps.batches.markedOwners(10)]).toEqual(['queued', []]);
+    });
+
+    test("keeps the members from running in a test's open transaction", async () => {
+      const { submit, handlers } = tripsOf(world, tour);
+      await submit(0);
+
+      await world.orm.em.fork().transactional(async em => {
+        await cancelIn(em);
+        await testJobs(world.jobs).drain({ em, handlers: [world.jobs.handler(room, ignore), handlers.tour] });
+      });
+
+      expect(await world.jobs.get('room')).toMatchObject({ state: 'cancelled', attemptCount: 0 });
+    });
+  });
+
+  describe('after a cancel has lost its database before the members', () => {
+    async function interruptedCancel() {
+      const trips = tripsOf(world, tour);
+      await trips.submit(1);
+      const read = jest.spyOn(Object.getPrototypeOf(world.steps.batches) as BatchStore, 'ownersAmong');
+      read.mockImplementation(async () => (read.mockRestore(), fail()));
+
+      expect(await world.jobs.cancel('trip', { reason: 'withdrawn' })).toBe('cancelled');
+      expect([await world.stateOf('leg'), world.log.troubles]).toEqual(['queued', ['resolve_committed_failed']]);
+      return trips;
+    }
+
+    test('an executor with a workflow cancels them', async () => {
+      await world.start([(await interruptedCancel()).handlers.tour]);
+      await until(async () => (await world.steps.batches.markedOwners(10)).length === 0);
+
+      expect(await world.jobs.get('room')).toMatchObject({ state: 'cancelled', cancelReason: 'withdrawn' });
+    });
+
+    test('a retry of the owner keeps them', async () => {
+      const { handlers } = await interruptedCancel();
+
+      await world.jobs.retry('trip');
+      await world.drain(handlers.tour);
+
+      expect([await world.stateOf('leg'), await world.steps.batches.markedOwners(10)]).toEqual(['queued', []]);
+    });
+
+    if (world.driver === 'sqlite') return;
+
+    test("maintenance leaves a member that an application's transaction has locked to its next run", async () => {
+      const { handlers } = await interruptedCancel();
+      const em = world.orm.em.fork();
+      await em.begin();
+      await world.jobs.in(em).repair('room', { priority: 1 });
+
+      await world.drain(handlers.undo).finally(() => em.commit());
+      expect([await world.stateOf('leg'), await world.stateOf('room')]).toEqual(['cancelled', 'queued']);
+      await world.drain(handlers.undo);
+
+      expect(await world.stateOf('room')).toBe('cancelled');
+    });
   });
 });
+
+function stageRoom(job: Flow): Promise<unknown> {
+  return job.transactionalStep('a', em => job.stageBatch(em, 'batch', [room.create(null, { id: 'room' })]));
+}

@@ -14,7 +14,7 @@ interface Cancel {
   readonly point: Point;
   readonly method: 'cancel' | 'cancelWorkflow';
   readonly isNotified: boolean;
-  /** Whether jobs run on while `cancelWorkflow()` goes from one level of members to the next. */
+  /** Whether jobs run on while the cancel goes from one level of members to the next. */
   readonly isSlow: boolean;
 }
 
@@ -27,7 +27,7 @@ interface Compensation {
   readonly notes: readonly string[];
 }
 
-const expectedWarnings = ['step_failed', 'step_rolled_back', 'batch_still_running'];
+const expectedWarnings = ['step_failed', 'step_rolled_back'];
 const inSlowCancel = new AsyncLocalStorage<() => Promise<void>>();
 
 /** Cancels generated workflows and their batch members at every point, on any store. */
@@ -164,7 +164,7 @@ class CancelledRun {
   async #cancelRoot(): Promise<void> {
     const { jobs, steps } = this.#world;
     const id = this.#idOf(this.#tree.jobs[0]!);
-    if (this.#cancel.method === 'cancel') return void (this.#answer = await jobs.cancel(id));
+    const { method } = this.#cancel;
 
     // Each call has a store of its own, so the pause is on their prototype.
     const batches = Object.getPrototypeOf(steps.batches) as BatchStore;
@@ -174,9 +174,11 @@ class CancelledRun {
       return ownersAmong.apply(this, args);
     };
     const pause = async () => (this.#cancel.isSlow ? this.#scheduler.pause('cancel') : undefined);
-    const cancelled = inSlowCancel.run(pause, () => jobs.cancelWorkflow(id));
-    this.#answer = (await cancelled.finally(() => (batches.ownersAmong = ownersAmong))).job;
-    this.trace.push('cancelWorkflow() returns');
+    const cancelled = inSlowCancel.run(pause, async () =>
+      method === 'cancel' ? jobs.cancel(id) : (await jobs.cancelWorkflow(id)).job,
+    );
+    this.#answer = await cancelled.finally(() => (batches.ownersAmong = ownersAmong));
+    this.trace.push(`${method}() returns`);
   }
 
   async #compensate(job: TreeJob, attempt: number): Promise<void> {
@@ -192,7 +194,7 @@ class CancelledRun {
     for (const job of this.#tree.jobs) {
       const state = await this.#world.stateOf(this.#idOf(job));
       const ofRoot = this.#answer === 'cancelled' || this.#answer === 'requested' ? 'cancelled' : 'succeeded';
-      const ofMember = [undefined, 'succeeded', ...(this.#cancel.method === 'cancel' ? [] : ['cancelled'])];
+      const ofMember = [undefined, 'succeeded', 'cancelled'];
       if (job.depth === 0 ? state !== ofRoot : !ofMember.includes(state)) findings.push(`${job.path} is ${state}`);
 
       const count = this.#compensations.filter(each => each.job === job).length;
@@ -235,17 +237,12 @@ class CancelledRun {
     return [...findings, ...differenceOf(this.#notesFor(committed), [...notes]).map(each => `note ${each}`)];
   }
 
-  /** After `cancel()`, the members run on, and the cancel job must warn of them. */
   #lateCalls({ job, time }: Compensation, below: readonly string[]): string[] {
     const late = this.#run.calls.filter(
       call => call.time > time && (call.job === job || below.includes(this.#idOf(call.job))),
     );
-    const isExcused = this.#cancel.method === 'cancel' && this.#world.log.of('batch_still_running').length > 0;
-    if (isExcused && late.length > 0) this.situations.add('a member that runs on after cancel()');
 
-    return late
-      .filter(call => call.job === job || !isExcused)
-      .map(call => `${call.job.path} calls ${call.value} after the cancel job of ${job.path}`);
+    return late.map(call => `${call.job.path} calls ${call.value} after the cancel job of ${job.path}`);
   }
 
   /** The memory store has no rollback, so the jobs that an interrupted step has staged there stay, but in no batch. */

@@ -17,7 +17,6 @@ const situations = [
   ...['was aborted', 'has read the signal', 'is in a branch', "is a member's"].map(each => `an open step that ${each}`),
   'a cancel job of the root that has waited',
   'a cancel job of a member that has waited',
-  'a member that runs on after cancel()',
 ];
 
 forEachStore(world => {

@@ -56,8 +56,8 @@ export function jobButtons(
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
     isOffered('cancel') && cancelForm(access, state, pendingMembers(steps.all)),
     access.mayDo('cancel-workflow') &&
-      steps.all.some(({ kind }) => kind === 'batch') &&
-      (state !== 'succeeded' || pendingMembers(steps.all) > 0) &&
+      !isOffered('cancel') &&
+      pendingMembers(steps.all) > 0 &&
       cancelWorkflowForm(access),
     isOffered('purge') && purgeForm(access),
   ];
@@ -168,7 +168,7 @@ export function signalForm(
 
 function cancelWorkflowForm(access: Context['access']): Html {
   const content = html`<p>
-      Cancels this job and every unfinished member of its batches, including nested ones. Only
+      Cancels every unfinished member of this job’s batches, including nested ones. Only
       <code>onCancel</code> jobs undo completed work.
     </p>
     <button class="button danger">Cancel workflow</button>`;
@@ -192,9 +192,9 @@ function cancelForm(access: Context['access'], state: JobDetails['state'], membe
       className: 'stack',
       content: html` <p>
           ${state === 'running' ? 'The job stops when its handler reacts to the abort signal.' : 'The job won’t start. Its dependent jobs are cancelled too.'}
+          ${members > 0 && `This also cancels its ${others}.`}
         </p>
         ${field({ label: 'Reason', hint: 'Optional. Stored with the job', input: html`<input name="reason" maxlength="250" autocomplete="off" />` })}
-        ${members > 0 && checkbox('members', 'yes', `Cancel its ${others} too, after a preview`, true)}
         <button class="button danger">Cancel job</button>`,
     }),
   );

@@ -4,7 +4,8 @@ import { definitionsOf, failureHandlerOf, role as failureJobs } from './failure-
 
 /**
  * An item is a workflow that is cancelled while it runs or waits, and is done when its cancel job has committed an effect.
- * Faults strike between the insert of a cancel job and its commit.
+ * Faults strike between the insert of a cancel job and its commit. A waiting one is cancelled together with an owner that
+ * has no cancel job, so that only maintenance can reach that owner's member after a kill.
  */
 export const role: Role = {
   ...failureJobs,
@@ -14,7 +15,7 @@ export const role: Role = {
 
   create: app => {
     const { library, jobs } = app;
-    const { work, cancel } = workflowsOf(library);
+    const { work, cancel, owner, member } = workflowsOf(library);
     const workHandler = jobs.handler(work, async job => {
       const { flaw, waits } = job.payload;
       await job.step('charge', () => {});
@@ -27,21 +28,39 @@ export const role: Role = {
     });
     const cancelHandler = jobs.handler(cancel, async job => {
       const { id } = job.payload;
-      if ((await jobs.get(id))!.attemptCount === 0) throw new library.SnoozeError('5s');
-      await job.transactional(em => jobs.in(em).cancel(id));
+      const hasBegun = (await jobs.get(id))!.attemptCount > 0 && (await jobs.get(`${id}:member`)) !== null;
+      if (!hasBegun) throw new library.SnoozeError('5s');
+      await job.transactional(async em => {
+        await jobs.in(em).cancel(`${id}:owner`);
+        await jobs.in(em).cancel(id);
+      });
+    });
+    const ownerHandler = jobs.handler(owner, async job => {
+      const members = [member.create(null, { id: `${job.payload.id}:member`, notBefore: new Date('2100-01-01') })];
+      await job.transactionalStep('stage', em => job.stageBatch(em, 'members', members));
+      await job.waitForBatch('members', { timeout: '1d' });
     });
 
-    return jobs.executor({ handlers: [workHandler, cancelHandler, failureHandlerOf(app)] });
+    return jobs.executor({ handlers: [workHandler, cancelHandler, ownerHandler, failureHandlerOf(app)] });
   },
 
   add: async (cell, ids, flaw) => {
-    const { work, cancel } = workflowsOf(cell.library);
+    const { work, cancel, owner } = workflowsOf(cell.library);
     await cell.jobs.submit(
       ids.flatMap((id, index) => {
         const waits = flaw === null && index % 2 === 0;
-        return [work.create({ flaw, waits }, { id }), ...(waits ? [cancel.create({ id }, { delay: '1s' })] : [])];
+        const others = [owner.create({ id }, { id: `${id}:owner` }), cancel.create({ id }, { delay: '1s' })];
+        return [work.create({ flaw, waits }, { id }), ...(waits ? others : [])];
       }),
     );
+  },
+
+  states: async cell => {
+    const states = new Map(await failureJobs.states(cell));
+    const left = `select id from durable_job where name = 'member' and state <> 'cancelled'`;
+    for (const { id } of await cell.sql<{ id: string }>(left)) states.set(id.replace(/:member$/, ''), 'pending');
+
+    return states;
   },
 
   audit: async cell => {
@@ -55,6 +74,8 @@ export const role: Role = {
 function workflowsOf(library: App['library']) {
   return {
     cancel: library.defineJob<{ id: string }>()({ name: 'cancel', onInterrupt: 'requeue' }),
+    member: library.defineJob<null>()({ name: 'member' }),
+    owner: library.defineWorkflow<{ id: string }>()({ name: 'owner', steps: ['stage', 'members'] }),
     work: library.defineWorkflow<{ flaw: Flaw | null; waits: boolean }>()({
       name: 'work',
       steps: ['charge'],
