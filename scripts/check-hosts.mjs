@@ -56,7 +56,9 @@ const scenarios = [
     name: 'recipes for Nest microservices',
     isVariant: true, // test/nestjs and test/brokers cover what the recipes combine
     servers: { AMQP_URL: startRabbitmq, NATS_URL: startNats },
-    runs: ['node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js'],
+    runs: [
+      'node --test --test-concurrency=2 --test-reporter=spec compiled/rabbitmq.test.js compiled/nats.test.js compiled/failed-listen.test.js',
+    ],
     timeout: 1_200_000, // it handles 12,000 events, and waits a minute for the leases of a killed process
   },
   {

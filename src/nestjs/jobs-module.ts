@@ -7,14 +7,14 @@ import {
   type OnModuleDestroy,
   type OnModuleInit,
 } from '@nestjs/common';
-import { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
+import { ModulesContainer } from '@nestjs/core';
 import { InvalidOptionError, UnsupportedVersionError } from '../core/basics/errors.ts';
 import { Jobs } from '../jobs.ts';
 import { getJobsToken } from './decorators.ts';
 import { JobsHealth } from './jobs-health.ts';
 import { JobsRunner, runnerToken } from './jobs-runner.ts';
 import type { JobsModuleAsyncOptions, JobsModuleOptions } from './module-options.ts';
-import { startAfterListen, wrapListen, type Services } from './start-after-listen.ts';
+import { startAfterListen, wrapApplications, type Services } from './start-after-listen.ts';
 
 /**
  * A global module that provides `Jobs` and runs the `@HandleJob` methods, from application bootstrap until shutdown
@@ -40,12 +40,6 @@ class JobsStartModule {}
 
 class JobsStopModule {}
 
-/**
- * Marks the beginning of an initialization, so that a shutdown during any later hook prevents the start. Nothing injects
- * from it, because Nest 12.8 would then replace its priority.
- */
-class JobsInitModule {}
-
 /** How long a process whose `listen()` has failed gets to exit before it runs jobs anyway. */
 const resumeAfterMs = 5000;
 
@@ -55,16 +49,11 @@ const resumeAfterMs = 5000;
  */
 class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, Services {
   readonly #runners: JobsRunner[] = [];
-  readonly #http: HttpAdapterHost;
   readonly #bootstrapped = new Set<object>();
   #started: Promise<void> | null = null;
   #isClosed = false;
   /** Set by the first failed `listen()`. */
   #resumption: NodeJS.Timeout | undefined;
-
-  constructor(http: HttpAdapterHost) {
-    this.#http = http;
-  }
 
   /** @throws InvalidOptionError for a second runner on the same ORM, which would run everything twice */
   add(runner: JobsRunner): JobsRunner {
@@ -99,7 +88,7 @@ class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy
     if (this.#bootstrapped.add(module).size < 2) return;
 
     this.#bootstrapped.clear();
-    await startAfterListen(this.#http.httpAdapter, this);
+    await startAfterListen(this);
   }
 
   async onModuleDestroy(): Promise<void> {
@@ -158,7 +147,7 @@ function moduleFor({ imports = [], inject = [], useFactory, contextName }: JobsM
   return {
     module: JobsModule,
     global: true,
-    imports: [...imports, JobsInitModule, JobsStartModule, JobsStopModule],
+    imports: [...imports, JobsStartModule, JobsStopModule],
     providers: [
       { provide: optionsToken, useFactory: useFactory as (...injected: unknown[]) => unknown, inject },
       {
@@ -188,12 +177,12 @@ Module({
   providers: [
     {
       provide: Lifecycle,
-      useFactory: (modules: ModulesContainer, http: HttpAdapterHost) => {
+      useFactory: (modules: ModulesContainer) => {
         setOrder(modules, JobsStartModule, { distance: -1 });
-        wrapListen();
-        return new Lifecycle(http);
+        wrapApplications(Lifecycle);
+        return new Lifecycle();
       },
-      inject: [ModulesContainer, HttpAdapterHost],
+      inject: [ModulesContainer],
     },
   ],
   exports: [Lifecycle],
@@ -217,20 +206,6 @@ Module({
     },
   ],
 })(JobsStopModule);
-
-Module({
-  imports: [JobsStartModule],
-  providers: [
-    {
-      provide: 'JobsInitFirst',
-      useFactory: (modules: ModulesContainer, lifecycle: Lifecycle): OnModuleInit => {
-        setOrder(modules, JobsInitModule, { distance: Infinity, hooksPriority: Infinity });
-        return { onModuleInit: () => lifecycle.reopen() };
-      },
-      inject: [ModulesContainer, Lifecycle],
-    },
-  ],
-})(JobsInitModule);
 
 function setOrder(modules: ModulesContainer, type: object, order: { distance: number; hooksPriority?: number }): void {
   for (const module of modules.values()) {

@@ -236,6 +236,16 @@ test.each([
   expect(broker.log).toEqual([]);
 });
 
+test('an application that is closed before its first init hook starts nothing', async () => {
+  const { app, broker, logger } = await create();
+  app.getHttpAdapter().init = () => app.close();
+
+  await app.init();
+
+  expect(logger.of('executor_started')).toEqual([]);
+  expect(broker.log).toEqual([]);
+});
+
 test('an application that is created from an initialized testing module stops what that has started', async () => {
   const broker = new Broker();
   const module = await shop.start([Billing], { broker });
