@@ -2,7 +2,7 @@ import { slicesOf } from '../../core/basics/slices.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import { soonest, type Micros } from '../../core/basics/clock.ts';
 import {
-  InvalidMessageError,
+  checkDocumentSize,
   MessageContractError,
   MessageRefusedError,
   outboxDifferences,
@@ -120,9 +120,7 @@ export function distinctMessages<M extends FrozenMessage>(messages: readonly M[]
 
 /** @throws InvalidMessageError if the message is too large for the database */
 export function assertStorable({ document }: FrozenMessage, { maxDocumentBytes: max }: SendingDialect): void {
-  if (max !== undefined && Buffer.byteLength(document) > max) {
-    throw new InvalidMessageError('content', `fit into ${max} bytes as JSON, with the id, name and version`);
-  }
+  if (max !== undefined) checkDocumentSize(Buffer.byteLength(document), max);
 }
 
 /**
