@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import { isDeepStrictEqual } from 'node:util';
-import { filtersOf } from '../patches/tenant-selections.ts';
+import { filtersOf } from '../patches/added-filters.ts';
 
 /** Only MikroORM 7 has a session context. */
 type Fork = EntityManager & { getSessionContext?(): unknown };

@@ -6,8 +6,6 @@ import type { StepAttempt, Transact } from '../../core/contracts/step-environmen
 export interface AttemptParts<Em> {
   /** The handler's EntityManager, with an event manager of its own. */
   readonly em: Em;
-  /** The global EntityManager of the jobs' ORM. */
-  readonly globalEm: EntityManager;
   /** The global EntityManagers of the other ORMs that handlers may use. */
   readonly context: readonly EntityManager[];
   readonly attempt: StepAttempt;

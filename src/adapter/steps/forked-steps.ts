@@ -7,7 +7,6 @@ import { rawValues } from '../transactions/settled-transaction.ts';
 import { HeldConnections } from '../patches/held-connections.ts';
 import { beforeManyToManyLoad } from '../patches/many-to-many-loads.ts';
 import { entitiesOf } from '../transactions/state/entity-graph.ts';
-import { BranchTenants } from './branch-tenants.ts';
 import { collectionFields } from './dropped-changes.ts';
 import { currentEms, type AttemptParts } from './attempt-parts.ts';
 import { CaughtRollbacks } from './caught-rollbacks.ts';
@@ -50,7 +49,10 @@ const maxOtherForks = 4;
 export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   readonly #parts: AttemptParts<Em>;
   readonly #scope = new AsyncVariable<StepScope>();
-  readonly #tenants: BranchTenants;
+  /** The EntityManagers of the handler and branches around the current branch. */
+  readonly #enclosing = new AsyncVariable<readonly EntityManager[]>();
+  /** EntityManagers with entities that another branch, or the handler, can change but not flush. */
+  readonly #outOfReach = new Set<EntityManager>();
   readonly #owners: EntityOwners;
   readonly #parallelWrites = new ParallelWrites();
   readonly #commits: StepCommits<Em>;
@@ -85,7 +87,6 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
   /** Call in the handler's request context. */
   constructor(parts: AttemptParts<Em>) {
     this.#parts = parts;
-    this.#tenants = new BranchTenants(parts);
     this.#owners = new EntityOwners(parts.em);
     this.#commits = new StepCommits(parts);
     this.#connections = new HeldConnections(parts.em);
@@ -95,7 +96,7 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   /** Even an entity that is only read would be outdated after a step has changed its row, but current after a retry. */
   beforeCall(name: string): void {
-    for (const em of new Set([this.#parts.em, ...currentEms(this.#parts)])) {
+    for (const em of new Set([this.#parts.em, ...(this.#enclosing.get() ?? []), ...currentEms(this.#parts)])) {
       const entity = firstHeld(em);
       this.#refuse(entity && refusals.heldOutsideSteps(name, entity));
     }
@@ -117,13 +118,34 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
     return this.#inScope(refusals.finalTransaction, (_, check) =>
       transactional(
         em => work(em as Em),
-        async () => check(),
+        async () => {
+          check();
+          this.#refuseUnflushed(this.#outOfReach, refusals.changedAcrossBranches);
+        },
       ),
     );
   }
 
-  beforeBranches(): void {
-    this.#tenants.beforeBranches();
+  /** Gives a branch its own forks, so that the tenant that it selects reaches no other. */
+  async branch<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#hasOpenTransaction()) this.#refuse(refusals.branchInTransaction());
+
+    const parents = currentEms(this.#parts);
+    const inForks = async () => {
+      const forks = currentEms(this.#parts);
+      const hasOpenTransaction = watchTransactions(forks);
+      const value = await work();
+      if (hasOpenTransaction()) this.#refuse(refusals.leftOpen(undefined));
+      this.#refuseUnflushed(forks, refusals.unflushedInBranch);
+      this.#keepWatching(forks);
+
+      return value;
+    };
+
+    this.#keepWatching(parents);
+    return this.#enclosing.run([...(this.#enclosing.get() ?? []), ...parents], () =>
+      this.#parts.inForks(parents[0] as Em, parents.slice(1), inForks),
+    );
   }
 
   releaseConnections(): Promise<boolean> {
@@ -135,9 +157,18 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
     if (this.#parts.attempt.isInterrupted()) return;
     if (this.#hasOpenTransaction()) this.#refuse(refusals.leftOpen(undefined));
 
-    for (const em of currentEms(this.#parts)) {
+    this.#refuseUnflushed(this.#outOfReach, refusals.changedAcrossBranches);
+    this.#refuseUnflushed(currentEms(this.#parts), refusals.unflushedOutsideSteps);
+  }
+
+  #keepWatching(ems: readonly EntityManager[]): void {
+    for (const em of ems.filter(firstHeld)) this.#outOfReach.add(em);
+  }
+
+  #refuseUnflushed(ems: Iterable<EntityManager>, refusal: (entity: object) => StepError): void {
+    for (const em of ems) {
       const entity = firstUnflushed(em);
-      this.#refuse(entity && refusals.unflushedOutsideSteps(entity));
+      this.#refuse(entity && refusal(entity));
     }
   }
 
@@ -167,11 +198,9 @@ export class ForkedSteps<Em extends EntityManager> implements StepMode<Em> {
 
   /** @param work calls `check` after its last flush, and before its checkpoint */
   #inScope<T>(name: string, work: (scope: StepScope<Em>, check: () => void) => Promise<T>): Promise<T> {
-    const shared = currentEms(this.#parts);
-    const [parent, ...otherParents] = shared.map(em => this.#observed(em));
+    const [parent, ...otherParents] = currentEms(this.#parts).map(em => this.#observed(em));
 
     return this.#parts.inForks(parent as Em, otherParents, async () => {
-      this.#tenants.beforeStep(name, shared);
       const [em, ...others] = currentEms(this.#parts);
       const scope = new StepScope(name, em as Em, others);
       const checkForeign = this.#owners.watchDuring(name);

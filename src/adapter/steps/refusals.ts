@@ -76,6 +76,28 @@ export function unflushedOutsideSteps(entity: object): StepError {
   );
 }
 
+export function unflushedInBranch(entity: object): StepError {
+  return refusal(
+    undefined,
+    `A branch of \`job.parallel()\` ended with an unflushed change to ${named(entity)}. Make the change in a step.`,
+  );
+}
+
+export function changedAcrossBranches(entity: object): StepError {
+  return refusal(
+    undefined,
+    `A change to ${named(entity)} was never flushed. Each branch of \`job.parallel()\` has its own EntityManager, ` +
+      `which writes only its own entities. ${passIds}`,
+  );
+}
+
+export function branchInTransaction(): StepError {
+  return refusal(
+    undefined,
+    "`job.parallel()` was called in a transaction, which its branches can't share. Call it outside.",
+  );
+}
+
 export function leftOpen(step: string | undefined): StepError {
   return refusal(
     step,

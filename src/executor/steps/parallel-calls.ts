@@ -8,6 +8,9 @@ import type { Observers } from './step-promise.ts';
 
 type BranchWork = () => unknown;
 
+/** Gives a branch its own EntityManagers. */
+export type EnterBranch = (work: () => Promise<unknown>) => Promise<unknown>;
+
 interface BranchFailure {
   readonly index: number;
   readonly branch: Branch;
@@ -41,12 +44,12 @@ export class ParallelCalls {
     return [...this.#running].some(({ failures }) => failures.length > 0);
   }
 
-  async run(branches: readonly BranchWork[], observers: Observers): Promise<unknown[]> {
+  async run(branches: readonly BranchWork[], observers: Observers, enter: EnterBranch): Promise<unknown[]> {
     const group = { failures: [] as BranchFailure[] };
     const runBranch = async (work: BranchWork, index: number) => {
       const branch = { parent: currentBranch.get(), group, hasFinalFailure: false };
       try {
-        return await currentBranch.run(branch, () => asRootOfSteps(work));
+        return await currentBranch.run(branch, () => enter(() => asRootOfSteps(work)));
       } catch (error) {
         return void group.failures.push({ index, branch, error });
       } finally {

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { EntityManager, EntitySchema, RequestContext } from '@mikro-orm/core';
-import { filtersOf, observeSelections } from '../../../src/adapter/patches/tenant-selections.ts';
+import { filtersOf } from '../../../src/adapter/patches/added-filters.ts';
 import { defineWorkflow, Jobs, type JobMiddleware, type JobOf } from '../../../src/index.ts';
+import { testJobs } from '../../../src/testing/index.ts';
 import { Note } from '../../executor/support/note.entity.ts';
 import { createOrm, dropOrm, mikroOrmMajor, type TestOrm } from '../../support/orm.ts';
 import { forEachDatabase, type Em } from './support.ts';
@@ -13,15 +14,15 @@ type Job = JobOf<typeof bill, Em>;
 type Select = (em: Em, tenant: string) => void;
 
 const tenants = ['x', 'y'];
-const refused = { state: 'failed', error: expect.stringContaining('another branch') };
-const warned = { state: 'succeeded', warnings: ['context_of_other_branch'] };
-const quiet = { state: 'succeeded', warnings: [] };
+const quiet = { state: 'succeeded' };
 
 const byParams: Select = (em, id) => em.setFilterParams('tenant', { id });
 const bySchema: Select = (em, id) => void (em.schema = id);
 const charge = async (em: Em) => (await em.findAll(Note)).forEach(note => (note.text += '+'));
 const fee = (job: Job, suffix: string | number) => job.transactionalStep(`fee:${suffix}`, charge);
 const empty = (job: Job, suffix: string | number) => job.step(`fee:${suffix}`, () => 1);
+const load = (job: Job) => job.em.findOneOrFail(Note, 'x', { filters: false });
+const change = (note: Note) => void (note.text += '+');
 
 function addFilter(em: Em, name: string, cond: object): void {
   const filter = { name, cond, entity: [Note] };
@@ -56,18 +57,14 @@ forEachDatabase(world => {
     return {
       state: await world.stateOf('j'),
       error: (await world.jobs.get('j'))!.lastError,
-      warnings: world.log.troubles.filter(event => event.startsWith('context')),
       fees: notes.map(({ text }) => text.length),
     };
   }
-
-  const reused = { id: '' };
 
   test.each<[string, string, (job: Job, tenant: string) => void]>([
     ['job.em', 'parameters of the filter "tenant"', (job, id) => byParams(job.em, id)],
     ['job.em', 'filter "tenant"', (job, id) => addFilter(job.em, 'tenant', { id })],
     ['job.em', 'schema', (job, id) => bySchema(job.em, id)],
-    ['one reused object', 'parameters', (job, id) => job.em.setFilterParams('tenant', Object.assign(reused, { id }))],
     ['the global EntityManager', 'parameters', (_, id) => byParams(world.orm.em, id)],
     ['another ORM', 'schema', (_, id) => bySchema(other.em, id)],
   ])("a step doesn't run as another branch that has used %s to replace its %s", async (_via, _setting, select) => {
@@ -78,13 +75,13 @@ forEachDatabase(world => {
       job.transactionalStep(`fee:${id}`, async em => seen.push(await tenantOf(em)));
     const result = await run(job => branches(job, id => (select(job, id), step(job, id))));
 
-    expect({ ...result, seen }).toMatchObject({ ...warned, seen: tenants });
+    expect({ ...result, seen }).toMatchObject({ ...quiet, seen: tenants });
   });
 
   test("a transactional step may select its branch's tenant again", async () => {
     const step = (job: Job, id: string) => job.transactionalStep(`fee:${id}`, em => (byParams(em, id), charge(em)));
     const result = await run(job => branches(job, id => (byParams(job.em, id), step(job, id))));
-    expect(result).toMatchObject({ ...warned, fees: [1, 1] });
+    expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
   test('branches may select the same tenant', async () => {
@@ -115,12 +112,12 @@ forEachDatabase(world => {
     ],
   ])("%s runs as its branch's tenant", async (_, work) => {
     const result = await run(job => branches(job, id => (byParams(job.em, id), work(job, id))));
-    expect(result).toMatchObject({ ...warned, fees: [1, 1] });
+    expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
   test("a step gets its branch's filter if that differs only in a closure", async () => {
     const result = await run(job => branches(job, id => (addFilter(job.em, 'tenant', () => ({ id })), fee(job, id))));
-    expect(result).toMatchObject({ ...warned, fees: [1, 1] });
+    expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
   test('each branch may select its tenant on a fork', async () => {
@@ -133,16 +130,109 @@ forEachDatabase(world => {
     expect(await run(job => branches(job, id => branch(job, id)))).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
-  test('one branch may visit several tenants, and select one for later branches', async () => {
+  test('a branch may visit several tenants, and its selection ends with it', async () => {
     const result = await run(async job => {
+      byParams(job.em, 'x');
       await job.parallel([
         async () => {
           for (const id of tenants) await (byParams(job.em, id), fee(job, id));
         },
       ]);
-      await branches(job, id => fee(job, `later ${id}`));
+      await fee(job, 'later');
     });
-    expect(result).toMatchObject({ ...quiet, fees: [1, 3] });
+    expect(result).toMatchObject({ ...quiet, fees: [2, 1] });
+  });
+
+  async function readBetweenSteps(job: Job, seen: unknown[]): Promise<void> {
+    addFilter(job.em, 'tenant', (params: object) => params);
+    const read = async (id: string) => {
+      byParams(job.em, id);
+      await empty(job, id);
+      const ems = [job.em, world.orm.em, RequestContext.getEntityManager() as Em];
+      const found = await Promise.all(ems.map(em => em.findAll(Note, { disableIdentityMap: true })));
+      return found.flatMap(notes => notes.map(note => note.id)).join('');
+    };
+    seen.push(...((await branches(job, read)) as string[]));
+  }
+
+  test("a query between a branch's steps reads its own tenant", async () => {
+    const seen: unknown[] = [];
+    expect({ ...(await run(job => readBetweenSteps(job, seen))), seen }).toMatchObject({
+      ...quiet,
+      seen: ['xxx', 'yyy'],
+    });
+  });
+
+  test("branches have their own tenants in a test's transaction", async () => {
+    const [jobs, seen] = [new Jobs({ orm: world.orm }), []];
+    const handlers = [jobs.handler(bill, job => readBetweenSteps(job, seen))];
+    await jobs.submit(bill.create(null));
+    await world.orm.em.fork().transactional(em => testJobs(jobs).drain({ em, handlers, throwErrors: true }));
+
+    expect(seen).toEqual(['xxx', 'yyy']);
+  });
+
+  test("a branch that selects nothing has its parent's tenant", async () => {
+    const result = await run(job => {
+      byParams(job.em, 'x');
+      return job.parallel([() => (byParams(job.em, 'y'), fee(job, 1)), () => fee(job, 2)]);
+    });
+    expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
+  });
+
+  const inOwnContext: JobMiddleware<Em> = (job, next) => RequestContext.create(job.em, next);
+  const loadInBranch = async (job: Job) => (await job.parallel([() => load(job)]))[0];
+
+  test.each<[string, string, (job: Job) => Promise<unknown>]>([
+    ['a branch leaves a change', 'A branch of', job => job.parallel([() => load(job).then(change)])],
+    ['a branch leaves a transaction open', 'open transaction', job => job.parallel([() => job.em.begin()])],
+    ['the branches run in a transaction', "can't share", job => job.em.transactional(() => job.parallel([() => 1]))],
+    [
+      "a branch changes and flushes the handler's entity",
+      'never flushed',
+      job => load(job).then(note => job.parallel([() => (change(note), job.em.flush())])),
+    ],
+    [
+      "the handler changes and flushes a branch's entity",
+      'never flushed',
+      job =>
+        loadInBranch(job)
+          .then(change)
+          .then(() => job.em.flush()),
+    ],
+    [
+      "the handler changes a branch's entity before `job.transactional()`",
+      'never flushed',
+      job =>
+        loadInBranch(job)
+          .then(change)
+          .then(() => job.transactional(async () => {})),
+    ],
+    [
+      "a step changes a branch's entity",
+      'from outside the steps',
+      job => loadInBranch(job).then(note => job.step('fee', () => change(note))),
+    ],
+    [
+      'an enclosing branch holds an entity at a step',
+      "can't begin",
+      job => job.parallel([() => load(job).then(() => job.parallel([() => empty(job, 1)]))]),
+    ],
+  ])('the job fails if %s', async (_, error, handler) => {
+    expect(await run(handler, [inOwnContext])).toEqual({
+      state: 'failed',
+      error: expect.stringContaining(error),
+      fees: [0, 0],
+    });
+  });
+
+  test('a branch may flush its own change, and return the entity for reading', async () => {
+    const result = await run(async job => {
+      const write = async (note: Note) => (change(note), await job.em.flush(), note);
+      const [note] = await job.parallel([() => load(job).then(write)]);
+      await job.step('fee', () => expect(note.text).toBe('+'));
+    });
+    expect(result).toMatchObject({ ...quiet, fees: [1, 0] });
   });
 
   test('each branch may have its own request context', async () => {
@@ -152,17 +242,9 @@ forEachDatabase(world => {
     expect(result).toMatchObject({ ...quiet, fees: [1, 1] });
   });
 
-  test.each<[string, Select]>([
-    ['has selected nothing', (em, id) => id === 'y' && byParams(em, id)],
-    ['differs only in a closure', (em, id) => addFilter(em, 'tenant', () => ({ id }))],
-  ])('a branch that %s gets a warning', async (_, select) => {
-    expect(await run(job => branches(job, id => (select(job.em, id), empty(job, id))))).toMatchObject(warned);
-  });
-
   if (world.driver === 'postgresql' && 'setSessionContext' in EntityManager.prototype) {
     type WithSession = {
       setSessionContext(context: object): void;
-      clearSessionContext(): void;
       getSessionContext(): unknown;
     };
 
@@ -178,16 +260,6 @@ forEachDatabase(world => {
       });
 
       expect(seen).toEqual(tenants.map(contextOf));
-    });
-
-    test.each<[string, object, (em: WithSession, id: string) => void]>([
-      ['clear it', refused, (em, role) => (em.setSessionContext({ role }), role === 'x' && em.clearSessionContext())],
-      ['set different variables', warned, (em, id) => em.setSessionContext({ variables: { [`a.${id}`]: 1 } })],
-    ])('branches that share a session context and %s are reported', async (_, expected, select) => {
-      const result = await run(job =>
-        branches(job, id => (select(job.em as unknown as WithSession, id), empty(job, id))),
-      );
-      expect(result).toMatchObject(expected);
     });
   }
 
@@ -218,18 +290,6 @@ forEachDatabase(world => {
       expect(seen).toEqual(Array(4).fill(['y', { id: 'y' }]));
     },
   );
-
-  test("the patch skips an EntityManager that it can't change, and leaves forks alone", () => {
-    const [sealed, open] = [world.orm.em.fork(), world.orm.em.fork()];
-    const seen: unknown[] = [];
-    for (const em of [Object.preventExtensions(sealed), open]) {
-      observeSelections(em, [], (_, value) => seen.push(value));
-    }
-
-    [sealed, open, open.fork()].forEach((em, index) => bySchema(em, `s${index}`));
-
-    expect([sealed.schema, open.schema, seen]).toEqual(['s0', 's1', ['s1']]);
-  });
 
   test("a fork's added filters can be read", () => {
     const em = world.orm.em.fork();
