@@ -1,6 +1,7 @@
 import type { Clock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { refuseUnset } from '../core/basics/refuse-unset.ts';
 import { isStorable, storable } from '../core/basics/text.ts';
 import type {
   DeadLetteredMessage,
@@ -219,7 +220,7 @@ async function changeAll(
   options: BulkOptions & OutOfOrderOption,
   onChanged: (consumer: string, messageId: string) => void,
 ): Promise<BulkAnswer & { readonly running?: number }> {
-  const checked = checkedBulkFilter(filter);
+  const checked = checkedFilter(refuseUnset(filter, conditions));
   const { outOfOrder, ...others } = checkKnown(options, [
     ...knownBulkOptions,
     ...(action === 'replay' ? ['outOfOrder'] : []),
@@ -262,19 +263,6 @@ function checkedOutOfOrder(outOfOrder: unknown = false): boolean {
   }
 
   return outOfOrder;
-}
-
-/** @throws InvalidOptionError for an unset variable or a missing `await`, which would widen the change */
-function checkedBulkFilter(filter: InboxFilter): InboxScope {
-  if (Object.prototype.toString.call(filter) !== '[object Object]') {
-    throw new InvalidOptionError('filter', 'be an object with conditions, or {} for all dead letters', filter);
-  }
-  const unset = conditions.find(field => field in filter && filter[field] === undefined);
-  if (unset !== undefined) {
-    throw new InvalidOptionError(unset, 'have a value or be omitted', undefined);
-  }
-
-  return checkedFilter(filter);
 }
 
 const conditions = ['consumers', 'names', 'ids', 'keys', 'since', 'before', 'group'] as const;

@@ -1,5 +1,6 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { refuseUnset } from '../core/basics/refuse-unset.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import type { OutboxCounts, OutboxFilter, OutboxMessageSnapshot, OutboxQueries } from '../core/contracts/messages.ts';
 import type { Store } from '../core/contracts/store.ts';
@@ -9,7 +10,6 @@ import { checkedInstant, checkedText } from '../core/job/option-checks.ts';
 import { nextTurn } from '../core/loops/waiting.ts';
 import { outboxStates, stopCodes, type Message } from '../core/messages/message.ts';
 import { bulkActor, bulkBatch, checkedBulk, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
-import { checkUnsetConditions } from './jobs/job-filter.ts';
 import { checkedList, messagePage, type MessagePageOptions } from './message-lists.ts';
 
 /** One page of outgoing messages. */
@@ -62,9 +62,9 @@ export function outboxControlOf(withOutbox: WithOutbox): OutboxControl {
   const change = (to: 'resent' | 'discarded', filter: OutboxFilter, options: BulkOptions) => {
     const operation = `outbox.${to === 'resent' ? 'resend' : 'discard'}()`;
 
-    return withOutbox(operation, async ({ outbox, jobs, events, logger }) => {
+    return withOutbox(operation, async ({ outbox, jobs, events }) => {
       const { states, ...others } = checkedFilter(filter, to === 'resent' ? knownFields : knownOfChanges);
-      checkUnsetConditions(logger, operation, filter);
+      refuseUnset(filter);
       const { limit, preview, actor = null, onProgress } = checkedBulk(options);
       const isSent = selectsSent(filter, limit);
       const found = isSent ? { states, ...others } : others;

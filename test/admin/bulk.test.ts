@@ -6,7 +6,7 @@ import type { ControlStores, WithStores } from '../../src/admin/with-stores.ts';
 import { systemClock } from '../../src/core/basics/clock.ts';
 import type { JobFilter } from '../../src/core/contracts/job-queries.ts';
 import { EventStream } from '../../src/core/events/event-stream.ts';
-import { Jobs } from '../../src/jobs.ts';
+import type { Jobs } from '../../src/jobs.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { untilBlocked } from '../adapter/store/contention.ts';
 import { ended, someRunningJobs } from '../adapter/store/given.ts';
@@ -49,33 +49,35 @@ forEachDriver(driver => {
     const names = undefined as never;
     const scope = undefined as never;
 
-    test.each<[string, (jobs: Jobs) => Promise<unknown>, string[]]>([
-      ['admin.cancelAll()', jobs => jobs.admin.cancelAll({ scope, ...inMail, names }, all), ['scope', 'names']],
-      ['cancelAll()', jobs => jobs.scope('acme').cancelAll({ names }, all), ['names']],
-      ['purge()', jobs => jobs.scope('acme').purge({ states: names }, all), ['states']],
-      ['deadLetters.retry()', jobs => jobs.deadLetters.retry({ names }, all), ['names']],
-      ['deadLetters.resurrect()', jobs => jobs.scope('acme').deadLetters.resurrect({ ids: names }, all), ['ids']],
-      ['deadLetters.purge()', jobs => jobs.deadLetters.purge({ group: names }, all), ['group']],
-      ['outbox.resend()', jobs => jobs.outbox.resend({ ids: names }, all), ['ids']],
-      ['outbox.discard()', jobs => jobs.outbox.discard({ createdBefore: names }, all), ['createdBefore']],
-    ])('%s warns once, naming the keys', async (operation, call, keys) => {
-      const log = new Log();
+    test.each<[string, (jobs: Jobs) => Promise<unknown>, string]>([
+      ['admin.cancelAll()', jobs => jobs.admin.cancelAll({ scope, ...inMail }, all), 'scope'],
+      ['admin.cancelAll()', jobs => jobs.admin.cancelAll({ names }, all), 'names'],
+      ['admin.cancelAll()', jobs => jobs.admin.cancelAll(Promise.resolve(inMail) as never, all), 'filter'],
+      ['cancelAll()', jobs => jobs.scope('acme').cancelAll({ names }, all), 'names'],
+      ['cancelBySubject()', jobs => jobs.cancelBySubject('order:1', { names }), 'names'],
+      ['purge()', jobs => jobs.scope('acme').purge({ states: names }, all), 'states'],
+      ['deadLetters.retry()', jobs => jobs.deadLetters.retry({ names }, all), 'names'],
+      ['deadLetters.resurrect()', jobs => jobs.scope('acme').deadLetters.resurrect({ ids: names }, all), 'ids'],
+      ['deadLetters.purge()', jobs => jobs.deadLetters.purge({ group: names }, all), 'group'],
+      ['outbox.resend()', jobs => jobs.outbox.resend({ ids: names }, all), 'ids'],
+      ['outbox.discard()', jobs => jobs.outbox.discard({ createdBefore: names }, all), 'createdBefore'],
+      ['admin.list()', jobs => jobs.admin.list({ scope }), 'scope'],
+      ['admin.countByState()', jobs => jobs.admin.countByState({ scope }), 'scope'],
+      ['admin.audit()', jobs => jobs.admin.audit({ scope }), 'scope'],
+      ['deadLetters.groups()', jobs => jobs.deadLetters.groups({ scope }), 'scope'],
+      ['list()', jobs => jobs.scope('acme').list({ subject: names }), 'subject'],
+    ])('%s is refused before any SQL (%#)', async (_, call, option) => {
+      statements.length = 0;
 
-      await call(new Jobs({ orm: on.orm, logger: log }));
-
-      expect(log.entries).toEqual([{ level: 'warn', event: 'filter_undefined', operation, keys }]);
+      await expect(call(on.jobs)).rejects.toMatchObject({ code: 'INVALID_OPTION', option });
+      expect(statements).toEqual([]);
     });
 
-    test('still means no condition; reads and complete filters log nothing', async () => {
-      const log = new Log();
-      const jobs = new Jobs({ orm: on.orm, logger: log });
-      await jobs.submit([aSubmission({ scope: 'acme' }), aSubmission({ scope: 'other' })]);
+    test('is no condition in the other fields of a read, and an empty filter selects every job', async () => {
+      await on.jobs.submit([aSubmission({ scope: 'acme' }), aSubmission({ scope: 'other' })]);
 
-      await jobs.admin.list({ scope });
-      await jobs.deadLetters.list({ scope });
-      await jobs.admin.cancelAll(inMail, all);
-      expect(log.entries).toEqual([]);
-      expect(await jobs.admin.cancelAll({ scope }, all)).toEqual({ matched: 2, affected: 2 });
+      expect((await on.jobs.admin.list({ names })).jobs).toHaveLength(2);
+      expect(await on.jobs.admin.cancelAll({}, all)).toEqual({ matched: 2, affected: 2 });
     });
 
     test('of `onlyIf` is rejected', async () => {

@@ -37,7 +37,7 @@ export class Billing {
   async charge(job: JobOf<typeof chargeCard>): Promise<void> {
     const { orderId } = job.payload;
     const { amount } = await this.em.findOneOrFail(Order, { id: orderId });
-    await this.bank.charge(amount, { idempotencyKey: `${job.scope}:${job.id}`, signal: job.signal });
+    await this.bank.charge(amount, { idempotencyKey: job.idempotencyKey, signal: job.signal });
 
     await job.transactional(async em => {
       const order = await em.findOneOrFail(Order, { id: orderId });

@@ -1,6 +1,7 @@
 import { callingAttempt } from '../../core/job/calling-attempt.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
+import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import type { StoreCancelAnswer } from '../../core/contracts/operator-actions.ts';
 import { emitCancelled } from '../../core/events/event-stream.ts';
 import { checkedReason, checkedText } from '../../core/job/option-checks.ts';
@@ -38,7 +39,7 @@ export async function cancelBySubject(
   options: CancelBySubjectOptions,
 ): Promise<CancelBySubjectResult> {
   const { jobs, events } = stores;
-  const { names, reason, actor } = checkKnown(options, ['names', 'reason', 'actor']);
+  const { names, reason, actor } = refuseUnset(checkKnown(options, ['names', 'reason', 'actor']), ['names']);
   const filter = { scope, subject: checkedText('subject', subject), names, states: cancellableStates };
   const how = { reason: checkedReason(reason), ...doneBy({ actor }), onlyIf: checkedFilter(filter) };
   // A cancel request for the calling job would stop it, and roll back its transaction with the other cancellations.

@@ -1,5 +1,5 @@
-import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
+import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import type { JobFilter } from '../../core/contracts/job-queries.ts';
 import type {
   CancelAnswer,
@@ -35,7 +35,7 @@ import type { ControlStores, WithStores } from '../with-stores.ts';
 import { attemptsOf, logsOf, type AttemptsOptions, type LogsOptions } from './attempts.ts';
 import { cancelBySubject, type CancelBySubjectOptions, type CancelBySubjectResult } from './cancel-by-subject.ts';
 import { getJob, type GetOptions } from './job-lists.ts';
-import { checkedFilter, undefinedKeysOf } from './job-filter.ts';
+import { checkedFilter } from './job-filter.ts';
 import { isWithChildren, requeueWithDescendants, requeueWithoutChildren } from './requeue.ts';
 import { getTypedJob, type TypedJob } from './typed-job.ts';
 
@@ -272,15 +272,7 @@ function repairOf(repaired: Submission): NonNullable<Repair['repair']> {
 
 /** @throws InvalidOptionError, also for an undefined value, which would widen the condition */
 function conditionOf(onlyIf: JobFilter | undefined): Conditional {
-  if (onlyIf === undefined) {
-    return {};
-  }
-
-  const [unset] = undefinedKeysOf(checkedFilter(onlyIf));
-  if (unset !== undefined) {
-    throw new InvalidOptionError(`onlyIf.${unset}`, 'have a value or be omitted', undefined);
-  }
-  return { onlyIf };
+  return onlyIf === undefined ? {} : { onlyIf: checkedFilter(refuseUnset(onlyIf, undefined, 'onlyIf.')) };
 }
 
 function actorOf(actor: string | undefined): ActorOption {

@@ -1,6 +1,7 @@
 import { listAdvice } from '../../core/input/list-advice.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
+import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import { searchConditions, searchedTexts, type JobFilter } from '../../core/contracts/job-queries.ts';
 import {
@@ -24,7 +25,7 @@ export const maxTextLength = 1000;
 
 /** @throws InvalidOptionError for an unknown field, so that a typo can't widen a cancellation */
 export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilter {
-  checkKnown(filter, fields);
+  refuseUnset(checkKnown(filter, fields), ['scope', 'subject']);
   checkList(filter, 'states', jobStates);
   checkList(filter, 'reasons', failureReasons);
   checkNames('queues', filter.queues);
@@ -108,31 +109,7 @@ function checkNames(field: 'queues' | 'names', values: readonly string[] | undef
   values?.forEach((value: string) => checkedText(field, value));
 }
 
-/** The keys of a filter that are present with the value `undefined`. */
-export function undefinedKeysOf(filter: object): string[] {
-  return Object.entries(filter).flatMap(([key, value]) => (value === undefined ? [key] : []));
-}
-
-/**
- * Warns when the filter of a call that changes rows has an `undefined` value: an unset variable, as in `{ scope:
- * user.tenantId }`, widens the call. It isn't an error because existing applications pass optional conditions this way.
- *
- * @throws InvalidOptionError for `subject`, where a call meant for one entity would change the jobs of all
- */
-export function checkUnsetConditions(logger: Logger, operation: string, filter: object): void {
-  const keys = undefinedKeysOf(filter);
-  if (keys.includes('subject')) {
-    throw new InvalidOptionError('subject', 'have a value or be omitted', undefined);
-  }
-  if (keys.length === 0) {
-    return;
-  }
-
-  const names = keys.map(key => `\`${key}\``).join(', ');
-  const scopeAdvice = keys.includes('scope') ? ' For one scope use `jobs.scope(s)`, which throws on undefined.' : '';
-  logger.warn(
-    { event: 'filter_undefined', operation, keys },
-    `${operation} got undefined for ${names} in its filter. An undefined condition is ignored, so the call may change more rows ` +
-      `than intended. Pass a value, or omit the key.${scopeAdvice}`,
-  );
+/** @throws InvalidOptionError for an `undefined` value */
+export function checkUnsetConditions(_logger: Logger, _operation: string, filter: object): void {
+  refuseUnset(filter);
 }

@@ -1,6 +1,7 @@
 import { delayInMs, type Duration } from '../basics/duration.ts';
 import { errorText, withCauses } from '../basics/error-text.ts';
 import { InvalidOptionError, isJobsError, type InvalidSubmissionError } from '../basics/errors.ts';
+import { unsetRule } from '../basics/refuse-unset.ts';
 import {
   freesKey,
   ResultInvalidError,
@@ -244,7 +245,7 @@ export function classify(error: unknown, now: Micros): ErrorClass {
 }
 
 /** A retry would repeat the handler's outside calls, and then be refused for the same value. */
-const valueFields = ['payload', 'id', 'key', 'uniqueKey', 'dedupe.key', 'limit.key', 'subject'];
+const valueFields = ['payload', 'id', 'key', 'uniqueKey', 'dedupe.key', 'limit.key', 'subject', 'scope', 'after', 'submissions']; // prettier-ignore
 
 function classOf(error: unknown, now: Micros): ErrorClass | null {
   try {
@@ -263,6 +264,8 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'INVALID_SUBMISSION':
       case 'INVALID_MESSAGE':
         return valueFields.includes((error as InvalidSubmissionError).field) ? { kind: 'permanent' } : null;
+      case 'INVALID_OPTION':
+        return isUnsetOrOtherScope(error as InvalidOptionError) ? { kind: 'permanent' } : null;
       case 'RESULT_INVALID':
         return { kind: 'result_invalid' };
       case 'RETRY_AFTER':
@@ -281,6 +284,10 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
     // Ignore a proxy whose traps throw, and an error with an invalid delay.
     return null;
   }
+}
+
+function isUnsetOrOtherScope({ option, rule }: InvalidOptionError): boolean {
+  return rule === unsetRule || option === 'scope' || option === 'job.scope';
 }
 
 function instantOf(delay: Duration | Date, now: Micros): Micros {

@@ -82,7 +82,7 @@ export const bank = {
 export const mailer = { async send(_orderId: string, _signal?: AbortSignal): Promise<void> {} };
 
 export const handleCharge: JobHandler<typeof chargeCard> = async job => {
-  await bank.charge(job.payload, { idempotencyKey: `${job.scope}:${job.id}`, signal: job.signal });
+  await bank.charge(job.payload, { idempotencyKey: job.idempotencyKey, signal: job.signal });
 };
 export const handleReceipt: JobHandler<typeof sendReceipt> = job => mailer.send(job.payload.orderId, job.signal);
 
