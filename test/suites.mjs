@@ -94,7 +94,7 @@ const onlyOn = {
     'project/plans/(dead-letters|plans)',
     'admin/(health|overview|search|wait|watch)',
     'executor/(cancelling|lease|middleware|outcomes|retried-timeouts|run-until-idle|running)',
-    'executor/(custom-stores|events|expiry|failure-jobs|failures|limit-keys|logs|progress|results|retention-warning|returned-work)',
+    'executor/(custom-stores|events|expiry|failure-jobs|failures|limit-keys|logs|progress|results|returned-work)',
     'executor/(shutdown-outcomes|starting|statistics|stopping|tracing|unfinished-work|unserved)',
     'opentelemetry/',
     'features/limits/(bulk-retry|hidden-jobs|monitoring|warnings)',

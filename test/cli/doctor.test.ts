@@ -30,27 +30,6 @@ forEachDriver(driver => {
     expect(others.filter(({ skipped }) => skipped !== null)).toEqual([]);
   });
 
-  test('doctor reports different retentions until one of the executors has stopped', async () => {
-    const { store } = made.jobs;
-    for (const [id, failed] of Object.entries({ mail: 5_400_000, billing: null })) {
-      await store.register({
-        id,
-        name: id,
-        host: 'host',
-        leaseUntil: null,
-        metadata: { queues: [id], retentionMs: { failed } },
-      });
-    }
-
-    const during = await operator.types('doctor').finally(() => store.retire('mail'));
-    const after = await operator.types('doctor').finally(() => store.retire('billing'));
-
-    expect(during.out).toMatch(
-      /`retention.failed` is 90m in executor mail on .+ \(queues: mail\), but unlimited in executor billing/,
-    );
-    expect(after.out).not.toContain('retention.failed');
-  });
-
   describe('old inbox receipts', () => {
     const execute = (sql: string) => on.orm.em.fork().execute(sql);
     const receipt = (state: string, days: number) => {

@@ -51,10 +51,10 @@ forEachDriver(driver => {
     await pruneWith({ retention: false }, 1000 * day);
     expect(await idsLeft()).toEqual(['cancelled', 'failed', 'interrupted', 'queued', 'succeeded']);
 
-    await pruneWith({}, day);
+    await pruneWith({}, 8 * day);
     expect(await idsLeft()).toEqual(['failed', 'interrupted', 'queued']);
 
-    await pruneWith({ retention: { interrupted: '90d' } }, day);
+    await pruneWith({ retention: { interrupted: '90d' } }, 8 * day);
     expect(await idsLeft()).toEqual(['failed', 'queued']);
   });
 
@@ -286,6 +286,7 @@ function aFullStore(jobs: number) {
 
   return {
     asked,
+    distinctExecutors: async () => [],
     prune: async (policy: PrunePolicy) => {
       asked.push(policy);
       const deleted = Math.min(left, policy.limit);
@@ -364,8 +365,8 @@ test('pruning continues after the clock was set back by a year', async () => {
 
 test('a stop ends a pruning run after the current batch', async () => {
   const [clock, stopping] = [new ManualClock(), new AbortController()];
-  const { asked, prune } = aFullStore(20_000);
-  const store = { prune: (policy: PrunePolicy) => (stopping.abort(), prune(policy)) };
+  const { asked, prune, distinctExecutors } = aFullStore(20_000);
+  const store = { distinctExecutors, prune: (policy: PrunePolicy) => (stopping.abort(), prune(policy)) };
   const pruner = new Pruner({
     store,
     retention: resolveRetention(),

@@ -3,7 +3,7 @@ import type { ExecutorRegistration } from '../../core/contracts/job-store.ts';
 import { hasNoExecutor } from './attempts.ts';
 import { unmergedKeys } from './dedupe.ts';
 import { list, sql, type Command, type Statement } from './statement.ts';
-import { columnsOf, type Flag } from './table-rows.ts';
+import { columnsOf, type Flag, type Numeric } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 export function insertExecutor(t: Tables, executor: ExecutorRegistration, now: Micros): Statement {
@@ -86,12 +86,22 @@ export function nextLeaseEnd(t: Tables, horizon: Micros) {
   `;
 }
 
-/** Deletes inactive executors that hold no running job. */
-export function deleteExecutors(t: Tables, before: Micros, limit: number): Command {
+/** Reads `StoredExecutors`. Each serverless run leaves a row, so there may be many with the same metadata. */
+export function distinctExecutors(t: Tables, recentFrom: Micros) {
+  return sql<{ id: string; metadata: string; is_recent: Numeric }>`
+    select max(id) as id, metadata,
+           max(case when state = 'active' or coalesce(lease_until, started_at) >= ${recentFrom} then 1 else 0 end) as is_recent
+    from ${t.executor} group by metadata
+  `;
+}
+
+/** Deletes inactive executors that hold no running job, except those in `kept`. */
+export function deleteExecutors(t: Tables, before: Micros, limit: number, kept: readonly string[]): Command {
   const chosen = sql`
       select e.id from ${t.executor} e
       where e.state <> 'active' and coalesce(e.lease_until, e.started_at) < ${before}
         and e.id not in (select j.executor_id from ${t.job} j where j.state = 'running' and j.executor_id is not null)
+        ${kept.length === 0 ? sql`` : sql`and e.id not in (${list(kept)})`}
       order by e.id
       limit ${limit}
     `;

@@ -38,6 +38,11 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
   }
 }
 
+/** An `and` condition on the job `j`. With a plain `in`, PostgreSQL would expect few rows, and sort them all. */
+export function withNames(names: readonly string[] | undefined): Statement {
+  return names === undefined ? sql`` : sql`and (case when j.name in (${list(names)}) then 1 end) is not null`;
+}
+
 /** An `and` condition on the job `j` that leaves out a result which a child may still read. */
 export function unlessResultIsNeeded(t: Tables, dependenciesBy: DependenciesBy, now: Micros): Statement {
   return sql`and (j.result is null or not ${hasChild(t, dependenciesBy, mayReadResults(sql`c`, now))})`;

@@ -2,7 +2,8 @@ import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { Conditional, PrunePolicy } from '../../core/contracts/operator-actions.ts';
+import type { Conditional } from '../../core/contracts/operator-actions.ts';
+import type { SharedPrunePolicy } from '../../core/contracts/store.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { noteOf } from '../../core/rules/audit-note.ts';
 import { definedLimits } from '../../core/rules/executor-metadata.ts';
@@ -16,6 +17,7 @@ import {
   expiredKeys,
   mayReadResults,
   unlessResultIsNeeded,
+  withNames,
   type ExpiredPage,
   type ExpiredRow,
 } from '../sql/retention.ts';
@@ -48,7 +50,7 @@ export class FinishedJobs {
   }
 
   /** @returns the number of deleted jobs */
-  async prune(policy: PrunePolicy): Promise<number> {
+  async prune(policy: SharedPrunePolicy): Promise<number> {
     const now = this.#clock.now();
     const forLimits = await unlessSpared({ session: this.#session, dialect: this.#dialect }, policy, now);
     const forBatches = await unlessMember({ session: this.#session, dialect: this.#dialect }, now);
@@ -108,6 +110,18 @@ export class FinishedJobs {
 
 type Page = ExpiredPage & { readonly condition: Statement };
 
+/** The jobs of a state, or those of some definitions, that one scan deletes. */
+interface Range {
+  readonly state: FinishedState;
+  readonly names?: readonly string[];
+  readonly from?: Micros | undefined;
+  readonly before: Micros | null;
+}
+
+function keyOf({ state, names = [] }: Range): string {
+  return JSON.stringify([state, names]);
+}
+
 /** Bounds the failed statements of one call when the database refuses to delete most rows. */
 const maxRefusals = 100;
 
@@ -118,10 +132,10 @@ const maxRefusals = 100;
 class ExpiredJobs {
   readonly #session: Session;
   readonly #delete: (prunable: Prunable) => Promise<DeletedRow[]>;
-  /** Per job state, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
-  readonly #positions = new Map<FinishedState, ExpiredRow>();
+  /** Per range, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
+  readonly #positions = new Map<string, ExpiredRow>();
   /** Where the last batch ended, if it was full. Each batch would otherwise read all spared jobs before it again. */
-  #resume: { readonly state: FinishedState; readonly from: Micros } | null = null;
+  #resume: { readonly key: string; readonly from: Micros } | null = null;
 
   constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<DeletedRow[]>) {
     this.#session = session;
@@ -133,35 +147,36 @@ class ExpiredJobs {
    * @returns the number of deleted jobs
    * @throws the error of a rejected row, after deleting other rows, so that it is reported as long as it persists
    */
-  async prune({ finishedBefore, limit }: PrunePolicy, condition: Statement): Promise<number> {
+  async prune({ finishedBefore, shorter = [], limit }: SharedPrunePolicy, condition: Statement): Promise<number> {
     const refusals: unknown[] = [];
     let deleted = 0;
 
     // The last batch of a backlog goes on from the start, for the jobs that were locked or spared until now.
-    const ranges: Array<{ state: FinishedState; from?: Micros }> = finishedStates.map(state => ({ state }));
-    if (this.#resume !== null) ranges.unshift(this.#resume);
+    const ranges: Range[] = [...finishedStates.map(state => ({ state, before: finishedBefore[state] })), ...shorter];
+    const resumed = ranges.find(range => keyOf(range) === this.#resume?.key);
+    if (resumed !== undefined) ranges.unshift({ ...resumed, from: this.#resume!.from });
     this.#resume = null;
 
-    for (const { state, from } of ranges) {
-      const before = finishedBefore[state];
+    for (const range of ranges) {
+      const [key, { state, names, from, before }] = [keyOf(range), range];
       if (before === null || deleted >= limit) {
         continue;
       }
 
-      const page = { state, before, limit: limit - deleted, condition };
+      const page = { state, before, limit: limit - deleted, condition: sql`${withNames(names)} ${condition}` };
       try {
         const rows = await this.#delete({ of: 'state', ...page, from });
         deleted += rows.length;
         if (deleted >= limit && refusals.length === 0) {
-          this.#resume = { state, from: rows.reduce((last, row) => Math.max(last, Number(row.finished_at)), 0) };
+          this.#resume = { key, from: rows.reduce((last, row) => Math.max(last, Number(row.finished_at)), 0) };
         }
-        this.#positions.delete(state);
+        this.#positions.delete(key);
       } catch (error) {
         if (!isRowRejected(error)) {
           throw error;
         }
         refusals.push(error);
-        await this.#deleteByKey(page);
+        await this.#deleteByKey(key, page);
       }
     }
 
@@ -172,9 +187,9 @@ class ExpiredJobs {
   }
 
   /** Doubles the batch size after a success and halves it after a rejection. Skips a row that is rejected alone. */
-  async #deleteByKey(page: Page): Promise<void> {
+  async #deleteByKey(key: string, page: Page): Promise<void> {
     const { read, tables } = this.#session;
-    const rows = await read(expiredKeys(tables, page, this.#positions.get(page.state)));
+    const rows = await read(expiredKeys(tables, page, this.#positions.get(key)));
     let tried = 0;
 
     for (let size = 1, refusals = 0; tried < rows.length && refusals < maxRefusals;) {
@@ -187,9 +202,9 @@ class ExpiredJobs {
     }
 
     if (tried === rows.length && rows.length < page.limit) {
-      this.#positions.delete(page.state);
+      this.#positions.delete(key);
     } else {
-      this.#positions.set(page.state, rows[tried - 1]!);
+      this.#positions.set(key, rows[tried - 1]!);
     }
   }
 
@@ -233,25 +248,24 @@ async function unlessMember(
   return sql`and (case when ${hasOwner(tables, dialect.dependenciesBy, job, isNeeded)} then null else 1 end) is not null`;
 }
 
-/** An `and` condition on the job `j` that leaves out what limits still need. Empty if no executor declares a limit. */
+/** An `and` condition on the job `j` that leaves out what limits still need. */
 async function unlessSpared(
   { session: { read, tables }, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
-  policy: PrunePolicy,
+  policy: SharedPrunePolicy,
   now: Micros,
 ): Promise<Statement> {
-  const rows = mayNeedSparing(policy, now) ? await read(limitMetadata(tables, false)) : [];
-  if (rows.length === 0) {
+  if (!mayNeedSparing(policy, now)) {
     return sql``;
   }
 
-  const [overridden] = await read(longestOverriddenPeriod(tables, dialect.keys.predicates));
+  const rows = await read(limitMetadata(tables, false));
+  const [overridden] = rows.length === 0 ? [] : await read(longestOverriddenPeriod(tables, dialect.keys.predicates));
   const defined = rows.flatMap(row => definedLimits([row.metadata]));
-  const { finishedFrom, orderedNames } = sparedJobs(defined, Number(overridden!.period_ms), now);
+  const { finishedFrom, unorderedNames } = sparedJobs(defined, Number(overridden?.period_ms ?? 0), now);
   const isCounted = finishedFrom === null ? sql`1 = 0` : sql`j.finished_at >= ${finishedFrom}`;
-  const isHolder =
-    orderedNames.length === 0 ? sql`1 = 0` : sql`j.state = 'interrupted' and j.name in (${list(orderedNames)})`;
+  const mayBeOrdered = unorderedNames.length === 0 ? sql`` : sql`and j.name not in (${list(unorderedNames)})`;
 
-  return sql`and (j.limit_key <> '' and (${isCounted} or ${isHolder})) is not true`;
+  return sql`and (j.limit_key <> '' and (${isCounted} or (j.state = 'interrupted' ${mayBeOrdered}))) is not true`;
 }
 
 /** Implements `PrunesLimitKeys`. */

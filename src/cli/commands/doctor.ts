@@ -1,7 +1,7 @@
 import { Utils } from '@mikro-orm/core';
 import { exitCodes } from '../cli-error.ts';
 import type { Check, Finding } from '../doctor/check.ts';
-import { expiredLeases, retentions, staleReceipts, unhandledJobs, unprunedReceipts } from '../doctor/workers.ts';
+import { expiredLeases, staleReceipts, unhandledJobs, unprunedReceipts } from '../doctor/workers.ts';
 import { indexBloat } from '../doctor/index-bloat.ts';
 import { duplicatePackages, ormPatches } from '../doctor/installation.ts';
 import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../doctor/mysql.ts';
@@ -18,7 +18,7 @@ import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 const checks: readonly Check[] = [
   duplicatePackages, supportedServer, tables, mysqlTables, indexes, storage, privileges, mysqlPrivileges, rowSecurity,
   standby, clock, settings, connections, pooler, vacuum, deadRows, indexBloat, unhandledJobs, expiredLeases,
-  retentions, staleReceipts, unprunedReceipts, journal, integrity, ormPatches,
+  staleReceipts, unprunedReceipts, journal, integrity, ormPatches,
 ]; // prettier-ignore
 
 export const doctor: Command = {

@@ -1,4 +1,3 @@
-import { describeConflict, retentionConflicts } from '../../core/monitoring/retention-conflicts.ts';
 import { InboxMessage } from '../../index.ts';
 import { nameOf } from '../commands/job-table.ts';
 import { formatCount, formatDuration } from '../output/format.ts';
@@ -33,19 +32,6 @@ export const expiredLeases: Check = {
         level: 'broken',
         problem: `The lease of executor ${name} on ${host} expired ${formatDuration(now - leaseUntil!.getTime())} ago.`,
         remedy: ['Check whether its process is still running. Another executor will recover its jobs.'],
-      };
-    });
-  },
-};
-
-export const retentions: Check = {
-  name: 'executors have the same retention',
-  run: async ({ jobs, terminal }) => {
-    return retentionConflicts(await jobs.admin.executors(), new Date(terminal.now())).map((conflict): Finding => {
-      return {
-        level: 'risky',
-        problem: `${describeConflict(conflict)}. Every executor prunes all queues, so the shortest applies.`,
-        remedy: ['Give all executors the same `retention`, or finish the deployment that changes it.'],
       };
     });
   },

@@ -42,8 +42,8 @@ export interface ExecutorOptions {
    */
   readonly maintenanceInterval?: Duration;
   /**
-   * How long finished jobs are kept; `false` keeps them forever. Every executor prunes all jobs, so the shortest
-   * retention among the executors applies.
+   * How long finished jobs are kept; `false` keeps them forever. A job gets the longest retention among the executors
+   * that have handled its definition in the last week.
    * @default 30 days for succeeded and cancelled jobs, forever for failed and interrupted ones
    */
   readonly retention?: Retention | false;

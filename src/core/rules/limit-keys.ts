@@ -1,6 +1,6 @@
 import { microsOfMs, type Micros } from '../basics/clock.ts';
 import type { DefinedLimit, KeyChange, KeySettings, TurnOrders } from '../contracts/limits.ts';
-import type { PrunePolicy } from '../contracts/operator-actions.ts';
+import type { SharedPrunePolicy } from '../contracts/store.ts';
 import { maxPeriodMs } from '../input/parse-limit.ts';
 import type { Limit } from '../job/limit.ts';
 import type { AuditNote } from './audit-note.ts';
@@ -31,14 +31,17 @@ export function noteOfKeyChange(key: string, change: KeyChange): AuditNote {
 export interface SparedJobs {
   /** Those that finished at or after this time: a rate limit may still count their attempts. */
   readonly finishedFrom: Micros | null;
-  /** The interrupted jobs of the definitions with these names, which hold an ordered key. */
-  readonly orderedNames: readonly string[];
+  /**
+   * Every interrupted job, except those with these names. A row doesn't say whether its key is ordered, so a job counts as
+   * its holder unless an executor declares otherwise.
+   */
+  readonly unorderedNames: readonly string[];
 }
 
 /** False if the policy deletes no job that a limit could need, as with the default retention. */
-export function mayNeedSparing({ finishedBefore }: PrunePolicy, now: Micros): boolean {
+export function mayNeedSparing({ finishedBefore, shorter = [] }: SharedPrunePolicy, now: Micros): boolean {
   const isRecent = (before: Micros | null) => before !== null && before > now - microsOfMs(maxPeriodMs);
-  return finishedBefore.interrupted !== null || Object.values(finishedBefore).some(isRecent);
+  return shorter.length > 0 || finishedBefore.interrupted !== null || Object.values(finishedBefore).some(isRecent);
 }
 
 /**
@@ -47,10 +50,11 @@ export function mayNeedSparing({ finishedBefore }: PrunePolicy, now: Micros): bo
  */
 export function sparedJobs(defined: readonly DefinedLimit[], overriddenMs: number, now: Micros): SparedJobs {
   const longestMs = defined.reduce((ms, { limit }) => Math.max(ms, limit.rate?.perMs ?? 0), overriddenMs);
+  const namesOf = (limits: readonly DefinedLimit[]) => new Set(limits.map(({ name }) => name));
 
   return {
     finishedFrom: longestMs === 0 ? null : now - microsOfMs(longestMs),
-    orderedNames: [...new Set(defined.filter(({ limit }) => limit.ordered).map(({ name }) => name))],
+    unorderedNames: [...namesOf(defined).difference(namesOf(defined.filter(({ limit }) => limit.ordered)))],
   };
 }
 

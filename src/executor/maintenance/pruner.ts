@@ -1,27 +1,29 @@
 import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { Store } from '../../core/contracts/store.ts';
+import type { SharedPrunePolicy, Store } from '../../core/contracts/store.ts';
 import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
-import type { JobStore } from '../../core/contracts/job-store.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { ExecutorMetadata } from '../../core/rules/executor-metadata.ts';
+import { sharedRetention } from '../../core/rules/shared-retention.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
 
 /** After this many rows, pruning yields to the other maintenance tasks. */
 const maxRowsPerRun = 20_000;
 const pauseMs = 600_000;
+/** A full scan finds the jobs that were locked or still needed when their shorter retention ended. */
+const fullScanEveryMs = 86_400_000;
 /**
  * Rows of stopped executors, and of those whose lease expired, are kept so that operators can inspect the last few
- * days.
+ * days, and so that their retention outlasts a deployment or a weekend.
  */
 const executorsKeptMs = 7 * 86_400_000;
 
 interface PrunerParts {
-  readonly store: Pick<JobStore, 'prune'>;
+  readonly store: Pick<Store, 'prune' | 'distinctExecutors'>;
   readonly retention: ResolvedRetention;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -33,6 +35,9 @@ export class Pruner {
   readonly #parts: PrunerParts;
   readonly #batches = new PruneBatches();
   #pausedUntil: Micros = 0;
+  /** How far each shorter retention has been applied. No index has the name, so a scan passes all jobs that stay longer. */
+  #scanned = new Map<string, Micros>();
+  #fullScanAt: Micros = 0;
 
   constructor(parts: PrunerParts) {
     this.#parts = parts;
@@ -49,7 +54,11 @@ export class Pruner {
       return 'postponed';
     }
 
-    const { jobs, executors, isDone } = await this.#prune(mayContinue, time.at);
+    const policy = await this.#policyAt(time.at);
+    const { jobs, executors, isDone } = await this.#prune(mayContinue, policy);
+    if (isDone) {
+      this.#scanned = new Map(policy.shorter.map(range => [rangeKey(range), range.before]));
+    }
     if (isDone && time.isNow) {
       this.#pausedUntil = time.at + microsOfMs(pauseMs);
     }
@@ -60,12 +69,26 @@ export class Pruner {
     return isDone ? 'done' : 'backlog';
   }
 
-  async #prune(mayContinue: () => boolean, now: Micros) {
-    const { store, retention } = this.#parts;
-    const policy = {
-      finishedBefore: instantsBefore(retention, now),
+  async #policyAt(now: Micros): Promise<Required<Omit<SharedPrunePolicy, 'limit'>>> {
+    if (Math.abs(now - this.#fullScanAt) >= microsOfMs(fullScanEveryMs)) {
+      this.#fullScanAt = now;
+      this.#scanned.clear();
+    }
+
+    const { longest, shorter, keptExecutors } = await readRetention(this.#parts, now);
+    const cutoffs = finishedStates.map(state => [state, cutoffOf(longest[state], now)] as const);
+    return {
+      finishedBefore: Object.fromEntries(cutoffs) as Record<FinishedState, Micros | null>,
+      shorter: shorter.map(({ state, names, ms }) => {
+        return { state, names, from: this.#scanned.get(rangeKey({ state, names })), before: cutoffOf(ms, now)! };
+      }),
       executorsBefore: now - microsOfMs(executorsKeptMs),
+      keptExecutors,
     };
+  }
+
+  async #prune(mayContinue: () => boolean, policy: Omit<SharedPrunePolicy, 'limit'>) {
+    const { store } = this.#parts;
     const total = { jobs: 0, executors: 0, isDone: false };
     const prune = async (limit: number) => {
       const { jobs, executors } = await store.prune({ ...policy, limit });
@@ -87,13 +110,16 @@ export class Pruner {
   }
 }
 
-function instantsBefore(retention: ResolvedRetention, now: Micros): Record<FinishedState, Micros | null> {
-  const instants = finishedStates.map(state => {
-    const keptMs = retention[state];
-    return [state, keptMs === null ? null : now - microsOfMs(keptMs)] as const;
-  });
+async function readRetention({ store, retention }: Pick<PrunerParts, 'store' | 'retention'>, now: Micros) {
+  return sharedRetention(retention, await store.distinctExecutors(now - microsOfMs(executorsKeptMs)));
+}
 
-  return Object.fromEntries(instants) as Record<FinishedState, Micros | null>;
+function cutoffOf(keptMs: number, now: Micros): Micros | null {
+  return keptMs === Infinity ? null : now - microsOfMs(keptMs);
+}
+
+function rangeKey({ state, names }: { readonly state: FinishedState; readonly names: readonly string[] }): string {
+  return JSON.stringify([state, names]);
 }
 
 const statisticsKeptMs = 7 * 86_400_000;
@@ -137,14 +163,14 @@ export class AuxiliaryPruner {
 
   /** Prunes statistics after a week, the audit trail after its retention period, and the steps of deleted jobs. */
   async pruneHistory(mayContinue: () => boolean): Promise<TaskProgress> {
-    const { store, retention } = this.#parts;
-    const { audit } = retention;
+    const { store } = this.#parts;
 
     const ofStatistics = await this.#prune(this.#statistics, mayContinue, async ({ at }, limit) => {
       return store.pruneStatistics(at - microsOfMs(statisticsKeptMs), limit);
     });
     const ofAudit = await this.#prune(this.#audit, mayContinue, async ({ at }, limit) => {
-      return audit === null ? 0 : store.pruneAudit(at - microsOfMs(audit), limit);
+      const before = cutoffOf((await readRetention(this.#parts, at)).longest.audit, at);
+      return before === null ? 0 : store.pruneAudit(before, limit);
     });
     const ofSteps = await this.#pruneOrphanedSteps(mayContinue);
 

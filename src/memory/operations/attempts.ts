@@ -1,10 +1,11 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { RunningFilter } from '../../core/contracts/job-store.ts';
+import type { SharedPrunePolicy } from '../../core/contracts/store.ts';
 import type { AttemptFate } from '../../core/rules/attempt-status.ts';
 import { attemptKeyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
-import type { StoredAttempt, StoredJob } from '../tables/rows.ts';
+import type { StoredAttempt, StoredExecutor, StoredJob } from '../tables/rows.ts';
 
 /**
  * The running jobs, optionally of one executor. `unleased` keeps only those whose executor has no lease or never
@@ -73,15 +74,22 @@ export function nextLapse({ executors }: MemoryDatabase, horizon: Micros): { rea
  *
  * @returns how many were deleted
  */
-export function deleteExecutors(database: MemoryDatabase, before: Micros, limit: number): number {
+export function deleteExecutors(
+  database: MemoryDatabase,
+  { executorsBefore, limit, keptExecutors = [] }: SharedPrunePolicy,
+): number {
   const gone = database.executors
     .all()
-    .filter(({ state, leaseUntil, startedAt }) => state !== 'active' && (leaseUntil ?? startedAt) < before)
+    .filter(each => !isRecentExecutor(each, executorsBefore) && !keptExecutors.includes(each.id))
     .filter(({ id }) => runningJobs(database, { executorId: id }).length === 0)
     .slice(0, limit);
   gone.forEach(({ id }) => database.executors.delete(id));
 
   return gone.length;
+}
+
+export function isRecentExecutor({ state, leaseUntil, startedAt }: StoredExecutor, from: Micros): boolean {
+  return state === 'active' || (leaseUntil ?? startedAt) >= from;
 }
 
 /** Running jobs whose executor has lapsed, has stopped or never registered. */

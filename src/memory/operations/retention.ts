@@ -2,7 +2,8 @@ import { resultGraceMs } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { Conditional, PrunePolicy } from '../../core/contracts/operator-actions.ts';
+import type { Conditional } from '../../core/contracts/operator-actions.ts';
+import type { SharedPrunePolicy } from '../../core/contracts/store.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { finishedStates, isFinished, type FinishedState } from '../../core/job/states.ts';
 import { noteOf } from '../../core/rules/audit-note.ts';
@@ -19,10 +20,13 @@ import { wakeOwnersOf } from './continuations.ts';
  *
  * @returns how many were deleted
  */
-export function pruneJobs(database: MemoryDatabase, { finishedBefore, limit }: PrunePolicy, now: Micros): number {
+export function pruneJobs(database: MemoryDatabase, policy: SharedPrunePolicy, now: Micros): number {
+  const { finishedBefore, shorter = [], limit } = policy;
+  const cutoffOf = (job: StoredJob, state: FinishedState) =>
+    shorter.find(each => each.state === state && each.names.includes(job.name))?.before ?? finishedBefore[state];
   const spared = sparedIn(database, now);
   const kept = finishedStates
-    .flatMap(state => database.jobs.inState(state).filter(job => isOver(job.finishedAt, finishedBefore[state])))
+    .flatMap(state => database.jobs.inState(state).filter(job => isOver(job.finishedAt, cutoffOf(job, state))))
     .filter(job => database.ownersOf(job).every(({ state }) => isFinished(state)))
     .filter(job => job.result === undefined || !hasReader(database, job, now))
     .filter(job => !isSpared(job, spared))
@@ -45,7 +49,7 @@ function sparedIn({ executors, limitKeys }: MemoryDatabase, now: Micros): Spared
 }
 
 function isSpared({ limitKey, name, state, finishedAt }: StoredJob, spared: SparedJobs): boolean {
-  const isHolder = state === 'interrupted' && spared.orderedNames.includes(name);
+  const isHolder = state === 'interrupted' && !spared.unorderedNames.includes(name);
   return isRealKey(limitKey) && (isHolder || finishedAt! >= (spared.finishedFrom ?? Infinity));
 }
 

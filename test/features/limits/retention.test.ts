@@ -76,6 +76,21 @@ forEachStore(queue => {
     expect(await prune()).toEqual(['a1', 'a2']);
   });
 
+  test("retention spares an interrupted job with a key after its executor's row is gone", async () => {
+    const worker = await queue.worker(ordered);
+    await queue.submit(ordered, 'a1 a2');
+    await worker.claimAll();
+    await queue.store.recover([...queue.attempts.values()], { requeue: 'never', reason: 'shutdown' });
+    await queue.store.retire(worker.id);
+    queue.clock.advance(20_000 * minutes);
+    const finishedBefore = { succeeded: null, failed: null, cancelled: null, interrupted: null };
+    expect(await queue.store.prune({ finishedBefore, executorsBefore: queue.at(0), limit: 100 })).toMatchObject({
+      executors: 1,
+    });
+
+    expect(await prune()).toEqual(['a1', 'a2']);
+  });
+
   test('a purged job no longer counts for the rate', async () => {
     const worker = await queue.worker(hourly);
     await queue.submit(hourly, 'a1 a2');
