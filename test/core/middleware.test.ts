@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { HandlerResult } from '../../src/core/attempts/handler.ts';
 import {
-  checkedMiddleware,
+  middlewareFor,
   throughMiddleware,
   type JobMiddleware,
   type MiddlewareJob,
@@ -127,6 +127,6 @@ describe('middleware', () => {
 
 test('that is not an array of functions is rejected', () => {
   for (const wrong of [{}, 'x', [() => {}, null]]) {
-    expect(() => checkedMiddleware(wrong as never)).toThrow(expect.objectContaining({ option: 'middleware' }));
+    expect(() => middlewareFor([], wrong as never)).toThrow(expect.objectContaining({ option: 'middleware' }));
   }
 });

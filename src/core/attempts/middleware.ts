@@ -1,6 +1,6 @@
 import { awaitWork, type Abortable } from './await-work.ts';
 import { InvalidOptionError, JobsError } from '../basics/errors.ts';
-import type { HandlerResult, RunningJob } from './handler.ts';
+import type { HandlerResult, RegisteredHandler, RunningJob } from './handler.ts';
 
 /** The job that middleware receives: the running job without `progress`, `log`, `transactional`, `once` and `resultOf`. */
 export type MiddlewareJob<Em> = Omit<
@@ -31,13 +31,59 @@ export class MiddlewareError extends JobsError {
   readonly code = 'MIDDLEWARE';
 }
 
-/** @throws InvalidOptionError */
-export function checkedMiddleware<Em>(middleware: ReadonlyArray<JobMiddleware<Em>>): ReadonlyArray<JobMiddleware<Em>> {
+/** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
+const carriedKey = Symbol.for('mikro-orm-jobs.handler.middleware');
+
+/** The middleware for the jobs of each queue. Null stands for all other queues. */
+type MiddlewareByQueue<Em> = ReadonlyMap<string | null, ReadonlyArray<JobMiddleware<Em>>>;
+
+/** Returns a copy of the handler that every executor and drain runs inside this middleware. */
+export function withMiddleware<Em>(
+  handler: RegisteredHandler<Em>,
+  byQueue: MiddlewareByQueue<Em>,
+): RegisteredHandler<Em> {
+  return Object.freeze({ ...handler, [carriedKey]: byQueue });
+}
+
+/**
+ * The middleware of an executor or drain: what a job's handler carries, and then the rest of `given`. If `given` has
+ * all of that already, it keeps its order.
+ *
+ * @throws InvalidOptionError
+ */
+export function middlewareFor<Em>(
+  handlers: ReadonlyArray<{ readonly definition: Named; readonly [carriedKey]?: MiddlewareByQueue<Em> }>,
+  given: ReadonlyArray<JobMiddleware<Em>> = [],
+): ReadonlyArray<JobMiddleware<Em>> {
+  const own = checkedMiddleware(given);
+  const chains = new Map<string, ReadonlyArray<JobMiddleware<Em>>>();
+  for (const { definition, [carriedKey]: byQueue = [] } of handlers) {
+    for (const [queue, carried] of byQueue) {
+      const isInOwn = checkedMiddleware(carried).every(each => own.includes(each));
+      chains.set(keyOf(definition, queue), isInOwn ? own : [...new Set([...carried, ...own])]);
+    }
+  }
+  if (chains.values().every(chain => chain === own)) return own;
+
+  const length = Math.max(own.length, ...chains.values().map(chain => chain.length));
+  return Array.from({ length }, (_, at): JobMiddleware<Em> => (job, next) => {
+    const middleware = (chains.get(keyOf(job, job.queue)) ?? chains.get(keyOf(job, null)) ?? own)[at];
+    return middleware === undefined ? next() : middleware(job, next);
+  });
+}
+
+type Named = Pick<RunningJob<unknown, unknown>, 'name' | 'version'>;
+
+function keyOf({ name, version }: Named, queue: string | null): string {
+  return JSON.stringify([name, version, queue]);
+}
+
+function checkedMiddleware<Em>(middleware: ReadonlyArray<JobMiddleware<Em>>): ReadonlyArray<JobMiddleware<Em>> {
   if (!Array.isArray(middleware) || middleware.some(each => typeof each !== 'function')) {
     throw new InvalidOptionError('middleware', 'be an array of functions', middleware);
   }
 
-  return Object.freeze([...(middleware as ReadonlyArray<JobMiddleware<Em>>)]);
+  return [...(middleware as ReadonlyArray<JobMiddleware<Em>>)];
 }
 
 /** Runs a handler inside the middleware, the first of which is the outermost. */
