@@ -29,7 +29,7 @@ export function handlersOf(jobs: Jobs) {
       // The payment, the follow-up job and this job's completion commit atomically.
       await job.transactional(async em => {
         em.persist(new Payment(order, 'card', cents));
-        await jobs.stage(em, mailReceipt.create({ order }, { id: `${order}:receipt` }));
+        await jobs.stage(em, mailReceipt.create({ order }, { scope: job.scope, id: `${order}:receipt` }));
         return `charge/${order}`;
       });
     }),

@@ -58,7 +58,10 @@ function handlersOf(jobs: Jobs, platform: TaskClient) {
       // The task id, the job that polls for the result and this job's completion commit atomically.
       await job.transactional(async em => {
         (await em.findOneOrFail(Report, { id: job.id })).taskId = task.id;
-        await jobs.stage(em, watchTask.create({ taskId: task.id }, { id: `${job.id}:watch`, queue: job.queue }));
+        await jobs.stage(
+          em,
+          watchTask.create({ taskId: task.id }, { scope: job.scope, id: `${job.id}:watch`, queue: job.queue }),
+        );
         return task.id;
       });
     }),

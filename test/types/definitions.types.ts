@@ -95,7 +95,7 @@ export function submissionOptions(): void {
     retry: { base: '2s', factor: 2, cap: '10m', jitter: 0.2, lifetime: '1d' },
   }); // prettier-ignore
   sendInvoice.create(input, { retry: false });
-  sendInvoice.create(input, { scope: undefined, retry: undefined });
+  sendInvoice.create(input, { retry: undefined });
   // @ts-expect-error an unknown option
   sendInvoice.create(input, { maxAttempt: 3 });
   sendInvoice.create(input, { after: [sendInvoice.create(input), { scope: '', id: 'invoice-7' }] });

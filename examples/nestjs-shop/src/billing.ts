@@ -42,7 +42,7 @@ export class Billing {
     await job.transactional(async em => {
       const order = await em.findOneOrFail(Order, { id: orderId });
       order.state = 'paid';
-      await this.jobs.stage(em, sendReceipt.create({ orderId }, { id: `${orderId}:receipt` }));
+      await this.jobs.stage(em, sendReceipt.create({ orderId }, { scope: job.scope, id: `${orderId}:receipt` }));
     });
   }
 
