@@ -226,8 +226,10 @@ function pgStateOf(client: PgClient): ConnectionState | null {
   const isLoggingIn = socket !== undefined && client.readyForQuery === undefined;
   const isTransaction = () => inTransaction.get(client) === true || beginsTransaction.test(String(query?.text));
   const awaits = isLoggingIn ? 'login' : awaitsAnswer ? 'answer' : null;
+  const holder = holderOf(client, isTransaction);
+  const unansweredBytes = () => bytesOf([query?.text, query?.values]);
 
-  return stateOf(socket, query, { awaits, holder: holderOf(client, isTransaction), isGivenUp: isGivenUp(client) });
+  return stateOf(socket, query, { awaits, holder, isGivenUp: isGivenUp(client), unansweredBytes });
 }
 
 function threadStateOf(client: ThreadClient): ConnectionState | null {
@@ -238,10 +240,17 @@ function threadStateOf(client: ThreadClient): ConnectionState | null {
   const awaitsAnswer = (isPending || Boolean(client._command)) && !socket?.isPaused?.();
   const awaits = client.authorized === false ? 'login' : awaitsAnswer ? 'answer' : null;
   const holder = holderOf(client, () => statements?.isInTransaction === true);
+  const unansweredBytes = () => bytesOf(statements?.unanswered);
 
   return client.isValid?.() === false
     ? null
-    : stateOf(socket, statements?.pending[0], { awaits, holder, isGivenUp: isGivenUp(client) });
+    : stateOf(socket, statements?.pending[0], { awaits, holder, isGivenUp: isGivenUp(client), unansweredBytes });
+}
+
+/** Counts the strings and buffers in a statement's text and parameters. */
+function bytesOf(value: unknown): number {
+  if (Array.isArray(value)) return value.reduce((sum: number, each) => sum + bytesOf(each), 0);
+  return typeof value === 'string' || Buffer.isBuffer(value) ? Buffer.byteLength(value) : 0;
 }
 
 function holderOf(client: PooledClient, isTransaction: () => boolean): Holder {
@@ -260,7 +269,7 @@ function holderOf(client: PooledClient, isTransaction: () => boolean): Holder {
 function stateOf(
   socket: DriverSocket | undefined,
   statement: unknown,
-  use: Pick<ConnectionState, 'awaits' | 'holder' | 'isGivenUp'>,
+  use: Pick<ConnectionState, 'awaits' | 'holder' | 'isGivenUp' | 'unansweredBytes'>,
 ): ConnectionState | null {
   if (socket?.destroyed) {
     return null;

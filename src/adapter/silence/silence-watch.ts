@@ -21,6 +21,11 @@ import {
 const patience = 30;
 /** The same during a shutdown, and after a closure. */
 const hurry = 2;
+/**
+ * Buffers and proxies accept a large statement at once, so its upload looks silent, and the server isn't working on it yet.
+ * It gets the time that it takes at this rate, up to what buffers can hold.
+ */
+const slowUpload = { bytesPerSecond: 8000, longest: 600 } as const;
 /** The shortest time between two logins without a hurry, and the longest with one. */
 const loginPause = 10;
 const logPause = 60;
@@ -217,7 +222,9 @@ export class SilenceWatch<Connection extends object> {
     const isHurried = this.#phase !== 'running' || this.#now - this.#closedAt < patience;
     const usualPause = this.#hasFailed ? patience : loginPause;
     const pause = isHurried ? Math.min(hurry * 2 ** this.#fruitless, loginPause) : usualPause;
-    const due = waiting.filter(silence => this.#now >= this.#dueAt(silence, isHurried));
+    const due = waiting.filter(
+      silence => this.#now >= this.#dueAt(silence, isHurried) && !this.#mayBeUploading(silence),
+    );
 
     if (due.length > 0 && this.#now - this.#askedAt >= pause) {
       this.#question = { about: due, expired: new AbortController(), beganAt: this.#now };
@@ -237,6 +244,14 @@ export class SilenceWatch<Connection extends object> {
 
     // Failed questions may have delayed the first no, and an executor's lease is running out.
     return doubtedAt === askedAt ? aliveAt + 2 * patience : askedAt + patience;
+  }
+
+  /** A shutdown doesn't wait for an upload. */
+  #mayBeUploading({ state, since }: Silence<Connection>): boolean {
+    const seconds = Math.floor((state.unansweredBytes?.() ?? 0) / slowUpload.bytesPerSecond);
+    return (
+      this.#phase === 'running' && seconds > 0 && this.#now < since + patience + Math.min(seconds, slowUpload.longest)
+    );
   }
 
   #expire({ about, expired, beganAt }: OpenQuestion<Connection>): void {

@@ -26,6 +26,8 @@ export interface ConnectionState {
   readonly read: number;
   /** The bytes that have left or, if those are hidden, any value that identifies the current statement. */
   readonly sent: unknown;
+  /** The approximate size of the statement that awaits its answer. */
+  readonly unansweredBytes?: () => number;
   /** Whether the driver hides the bytes, so that a slow transfer would look silent. */
   readonly isOpaque: boolean;
 }

@@ -67,6 +67,22 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
     expect(db.questions).toHaveLength(2);
   });
 
+  test('a large statement gets the time of a slow upload', async () => {
+    const large = defineJob<string>()({ name: 'large' });
+    await db.open();
+    // A notification would be a second, small statement.
+    const jobs = new Jobs({ orm: db.orm, logger: db.log, notifications: false });
+    const submit = () => jobs.submit(large.create('x'.repeat(400_000)));
+    await submit();
+    db.proxy.forget();
+
+    const call = submit();
+    await db.pass(75);
+    expect(db.questions.length).toBe(0);
+
+    expect(await db.passUntil(call, 30)).toMatchObject({ code: 'ETIMEDOUT' });
+  });
+
   test('a lost transaction is rolled back on the server, and health() reports it until then', async () => {
     await db.open();
     const { unit } = await loseUnit();

@@ -21,6 +21,30 @@ describe('a lost connection', () => {
     ]);
   });
 
+  test.each([
+    [800_000, 131],
+    [80_000_000, 631],
+  ])(
+    'with a statement of %i bytes, which may still be uploading, is first asked about at second %i',
+    async (bytes, second) => {
+      const lost = pool.add('library', { bytes });
+
+      await pool.pass(second + 30);
+
+      expect(pool.questions).toEqual([second, second + 10]);
+      expect(lost.closedAt).toBe(second + 10);
+    },
+  );
+
+  test('delays no shutdown by the size of its statement', async () => {
+    const lost = pool.add('library', { bytes: 80_000_000 });
+    pool.beginStop();
+
+    await pool.pass(40);
+
+    expect(lost.closedAt).toBeDefined();
+  });
+
   test('is a problem from the first no until it is closed', async () => {
     const changes: Array<[number, boolean]> = [];
     pool.report.subscribe(() => changes.push([pool.ticks.now, pool.hasProblem]));

@@ -17,6 +17,7 @@ export interface Connection {
   sent: number;
   isOpaque: boolean;
   isGivenUp?: boolean;
+  bytes?: number;
   /** What the server says about it. */
   verdict: Verdict;
   closedAt?: number;
@@ -91,8 +92,19 @@ export class ModelPool implements WatchedPool<Connection> {
     return this.all;
   }
 
-  stateOf({ awaits, holder, read, sent, isOpaque, isGivenUp = false, closedAt }: Connection): ConnectionState | null {
-    return closedAt === undefined ? { awaits, holder, read, sent, isOpaque, isGivenUp } : null;
+  stateOf({
+    awaits,
+    holder,
+    read,
+    sent,
+    isOpaque,
+    isGivenUp = false,
+    bytes = 0,
+    closedAt,
+  }: Connection): ConnectionState | null {
+    return closedAt === undefined
+      ? { awaits, holder, read, sent, isOpaque, isGivenUp, unansweredBytes: () => bytes }
+      : null;
   }
 
   close(connection: Connection, error: Error): void {
