@@ -26,9 +26,8 @@ export interface Subscription {
 }
 
 /**
- * Turns the `@ConsumeMessage` methods of each queue into one routed consumer. If none of them has a definition, each is
- * a consumer of its own, because they may compete on purpose. Consumers that are switched off are checked too, so that
- * a mistake shows in an environment without a broker.
+ * Turns the `@ConsumeMessage` methods of each queue into one routed consumer. Routers that are switched off are checked
+ * too, so that a mistake shows in an environment without a broker.
  *
  * @throws InvalidOptionError
  */
@@ -41,30 +40,13 @@ export function subscriptionsOf(
   const methods = isKafka ? discovered.map(each => ({ ...each, kafkaGroup: each.metadata.options.group })) : discovered;
 
   return groupedByQueue(methods).flatMap(group => {
-    if (group.every(({ metadata }) => metadata.definition === undefined)) return competing(group, logger);
+    // A method without a definition may have been replaced by another one, and switched off.
+    const isPlain = group.every(({ metadata }) => metadata.definition === undefined);
+    const members = isPlain ? group.filter(({ isEnabled }) => isEnabled) : group;
+    const subscription = members.length === 0 ? [] : routed(members, logger);
 
-    const subscription = routed(group, logger);
-    return group[0]!.isEnabled ? subscription : [];
+    return members[0]?.isEnabled ? subscription : [];
   });
-}
-
-function competing(group: readonly Method[], logger: Logger): Subscription[] {
-  // Any consumer of a Kafka group may replay its dead letters, so they must not read different topics.
-  if (group[0]!.kafkaGroup !== undefined) group.forEach(method => refuseOtherOptions(group[0]!, method));
-
-  const enabled = group.filter(({ isEnabled }) => isEnabled);
-  if (enabled.length > 1) {
-    logger.warn(
-      { event: 'queue_shared', queue: queueOf(enabled[0]!), methods: namesOf(enabled) },
-      'several `@ConsumeMessage` methods consume one queue, so each message reaches only one of them, whatever its ' +
-        'name; give each method a message definition to route by name',
-    );
-  }
-  return enabled.map(method => ({
-    name: method.name,
-    options: method.metadata.options,
-    handle: plainHandler(method, logger),
-  }));
 }
 
 function groupedByQueue(methods: readonly Method[]): Method[][] {

@@ -1,6 +1,6 @@
 import type { EntityManager } from '@mikro-orm/core';
 import type { Logger } from '../core/basics/logger.ts';
-import { outageOnly, type OutgoingMessage, type Transport } from '../core/messages/transport.ts';
+import { outageOnly, setConfiguration, type OutgoingMessage, type Transport } from '../core/messages/transport.ts';
 import type { RunningConsumer } from './consumer.ts';
 import type { HandleMessage, HandlesMessages } from './message-handler.ts';
 import type { WriteResult } from './write-message.ts';
@@ -24,7 +24,8 @@ export interface Broker<ConsumerOptions> extends Required<Transport> {
    * transaction with everything that `handle` writes: business rows, jobs and outbox messages. Resolves when the
    * consumer is subscribed.
    *
-   * @throws InvalidOptionError, or the client's error if the broker is unreachable or the queue doesn't exist
+   * @throws InvalidOptionError, also if a running consumer of `jobs` with another handler has this queue or name
+   * @throws the client's error if the broker is unreachable or the queue doesn't exist
    */
   consume<Em extends EntityManager>(
     jobs: HandlesMessages<Em>,
@@ -34,8 +35,10 @@ export interface Broker<ConsumerOptions> extends Required<Transport> {
 }
 
 export function brokerOf<ConsumerOptions>(
+  options: object,
   publisher: Required<Transport>,
   consume: Broker<ConsumerOptions>['consume'],
 ): Broker<ConsumerOptions> {
+  setConfiguration(publisher, options);
   return Object.freeze({ ...outageOnly, ...publisher, consume });
 }

@@ -1,51 +1,66 @@
-import type { DeadLetterAccess } from '../../unit-of-work/broker-call.ts';
-import type { Source } from '../source.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { InvalidOptionError, shown } from '../core/basics/errors.ts';
+import { mayShareMessages } from '../unit-of-work/message-handlers.ts';
+import type { Source } from './source.ts';
 
-export interface ReplayOwner {
-  /** Shared by the consumers of one `Jobs`. */
-  readonly unitOfWork: object;
+/** What decides whether two consumers take each other's messages, receipts or dead letters. */
+export interface Subscriber {
   readonly consumer: string;
+  readonly isConsumerExplicit: boolean;
   readonly source: Pick<Source<never>, 'server' | 'addresses' | 'matches' | 'legacyAddress'>;
-  readonly handle: unknown;
+  readonly handle: object;
 }
 
-const running = new WeakMap<object, Set<ReplayOwner>>();
+const running = new WeakMap<object, Set<Subscriber>>();
 
 /**
- * Registers a consumer until it stops. Resolves with a source whose replays it may share with a consumer of the same name
- * that has another handler and gets other deliveries. Their dead letters can't be told apart, but the two handlers may be
- * closures around one, so this is no error.
+ * Registers a consumer among those of its `Jobs`, until it stops. Consumers with the same handler are replicas.
+ *
+ * @returns an address under which version 1.4.0 may have stored both its dead letters and another handler's
+ * @throws InvalidOptionError if it would lose messages to another handler
  */
-export async function findSharedSource(
-  own: ReplayOwner,
-  store: Pick<DeadLetterAccess, 'hasLegacyLetters'>,
-  stopping: AbortSignal,
-): Promise<string | undefined> {
-  const all = running.get(own.unitOfWork) ?? new Set<ReplayOwner>();
-  const rivals = [...all].filter(other => areRivals(own, other));
-  if (stopping.aborted) return undefined;
-
-  running.set(own.unitOfWork, all.add(own));
+export function register(own: Subscriber, jobs: object, stopping: AbortSignal): string | undefined {
+  const all = running.getOrInsertComputed(jobs, () => new Set());
+  const rivals = [...all].filter(({ handle }) => handle !== own.handle);
+  rivals.forEach(rival => refuseConflict(own, rival));
+  all.add(own);
   stopping.addEventListener('abort', () => all.delete(own));
 
-  const shared = rivals.map(rival => claimedBy(own, rival) ?? claimedBy(rival, own)).find(Boolean);
-  if (shared !== undefined) return shared;
-
   const legacy = legacyAddressOf(own);
-  const isLegacyShared = rivals.some(rival => legacyAddressOf(rival) === legacy);
-  return isLegacyShared && (await store.hasLegacyLetters(legacy)) ? legacy : undefined;
+  return rivals.some(rival => rival.consumer === own.consumer && legacyAddressOf(rival) === legacy)
+    ? legacy
+    : undefined;
 }
 
-function areRivals(a: ReplayOwner, b: ReplayOwner): boolean {
-  const subscriptionOf = ({ source }: ReplayOwner) => JSON.stringify([source.server, source.addresses.toSorted()]);
+function refuseConflict(own: Subscriber, rival: Subscriber): void {
+  const shared = claimedBy(own, rival) ?? claimedBy(rival, own);
+  if (shared !== undefined && isDeepStrictEqual(own.source.server, rival.source.server)) {
+    throw new InvalidOptionError('handle', 'be the same function for all consumers of a queue', shared, {
+      advice:
+        'Each message reaches only one of them. Combine the handlers with `routeMessages()`, or give each its own ' +
+        'queue, durable consumer or group.',
+    });
+  }
+  if (own.consumer !== rival.consumer) return;
 
-  return a.consumer === b.consumer && a.handle !== b.handle && subscriptionOf(a) !== subscriptionOf(b);
+  if (shared !== undefined) {
+    throw new InvalidOptionError('consumer', 'differ between handlers of equally named queues', own.consumer, {
+      advice: `Both would replay the dead letters of ${shown(shared)}. Set another \`consumer\`, or pass the same handler.`,
+    });
+  }
+  if (!own.isConsumerExplicit && !rival.isConsumerExplicit && mayShareMessages(own.handle, rival.handle)) {
+    throw new InvalidOptionError('consumer', 'be set if two handlers have the same default name', own.consumer, {
+      advice:
+        'The second would skip each message that the first has handled. Give one another `consumer`, or set it to ' +
+        'this name to keep sharing receipts.',
+    });
+  }
 }
 
-function claimedBy({ source }: ReplayOwner, other: ReplayOwner): string | undefined {
+function claimedBy({ source }: Subscriber, other: Subscriber): string | undefined {
   return other.source.addresses.find(address => source.addresses.includes(address) || source.matches?.(address));
 }
 
-function legacyAddressOf({ source }: ReplayOwner): string {
+function legacyAddressOf({ source }: Subscriber): string {
   return source.legacyAddress ?? source.addresses[0]!;
 }

@@ -82,7 +82,9 @@ describeWith('nats-server', programs !== null && drivers.includes('postgresql'))
     await broker.publish(outgoing, new AbortController().signal);
   };
   const consume = async (before: (id: string) => Promise<unknown> | void = () => {}) => {
-    const consumer = await broker.consume(jobs, { stream: 'events', durable: 'billing' }, async (_, { id }) => {
+    // One `Jobs` would refuse a second handler for the queue.
+    const replica = { unitOfWork: jobs.unitOfWork };
+    const consumer = await broker.consume(replica, { stream: 'events', durable: 'billing' }, async (_, { id }) => {
       await before(id);
       if (failing.has(id)) throw new Error('not yet');
       handled.push(id);

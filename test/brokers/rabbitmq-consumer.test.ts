@@ -70,7 +70,9 @@ describeWith('rabbitmq-server', programs !== null)('a RabbitMQ consumer', () => 
       handled.push(id);
     };
     const connecting = resolveRabbitmqOptions({ url, logger: log });
-    consumers.push(await rabbitmqConsumer(connecting, jobs, { queue, ...options }, handle, holdLimitMs).start());
+    // One `Jobs` would refuse a second handler for the queue.
+    const replica = { unitOfWork: jobs.unitOfWork };
+    consumers.push(await rabbitmqConsumer(connecting, replica, { queue, ...options }, handle, holdLimitMs).start());
     return consumers.at(-1)!;
   };
   /** From RabbitMQ 4.3 on, `basic.nack` doesn't count towards a queue's delivery limit. */

@@ -107,19 +107,17 @@ describeWith('rabbitmq-server', programs !== null)('queues of one name in two vi
     expect(await replayedAt(hosts[1]!.url)).toEqual(['1']);
   });
 
-  test('two servers with equal names get a warning, unless they share their handler or differ in `consumer`', async () => {
+  test('two servers with equal names are refused, unless they share their handler or differ in `consumer`', async () => {
     const [url, otherUrl] = [server.url, `${server.url}?heartbeat=30`];
     const shared = async () => {};
     await start(url, shared);
     await start(otherUrl, shared);
-    await start(otherUrl, async () => {}, 'other');
     await stopAll();
     await start(url, async () => {});
-    await start(url, async () => {});
-    expect(log.of('replay_source_ambiguous')).toEqual([]);
 
-    await start(otherUrl, async () => {});
-    expect(await log.until('replay_source_ambiguous')).toMatchObject({ consumer: name, source: name });
+    await expect(start(otherUrl, async () => {})).rejects.toMatchObject({ option: 'consumer' });
+    await expect(start(url, async () => {}, 'other')).rejects.toMatchObject({ option: 'handle' });
+    await start(otherUrl, async () => {}, 'other');
   });
 });
 

@@ -258,7 +258,9 @@ for (const broker of topicServers) {
 
 async function replica(before: (name: string) => void) {
   const source = sourceAt(server.url, queue);
-  const consumer = await brokerAt(server.url, new Log()).consume(jobs, source as never, async (_, { name }) => {
+  // One `Jobs` would refuse a second handler for the queue.
+  const own = { unitOfWork: jobs.unitOfWork };
+  const consumer = await brokerAt(server.url, new Log()).consume(own, source as never, async (_, { name }) => {
     before(name);
     handled.push(name);
   });

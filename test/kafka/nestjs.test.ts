@@ -120,9 +120,13 @@ describe('the methods of one Kafka group', () => {
   const shop = openShop();
 
   test.each([
-    ['with', (topic: string) => [topic === 'a' ? placed : paid]],
-    ['without', () => []],
-  ])('fail the startup if their topics differ, %s definitions', async (_, definitionOf) => {
+    [
+      'with',
+      (topic: string) => [topic === 'a' ? placed : paid],
+      /`topics` differs between Billing.a .* and Billing.b .* Pass one constant with all topics/,
+    ],
+    ['without', () => [], /give each its own group/],
+  ])('fail the startup if their topics differ, %s definitions', async (_, definitionOf, error) => {
     class Billing {
       a() {}
       b() {}
@@ -134,6 +138,6 @@ describe('the methods of one Kafka group', () => {
 
     await expect(
       shop.start([Billing], { broker: kafka({ connection: { 'bootstrap.servers': 'unused:9092' } }), executor: false }),
-    ).rejects.toThrow(/`topics` differs between Billing.a .* and Billing.b .* Pass one constant with all topics/);
+    ).rejects.toThrow(error);
   });
 });

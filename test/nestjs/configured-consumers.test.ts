@@ -2,7 +2,6 @@ import { expect, test } from '@jest/globals';
 import { defineMessage, InvalidOptionError, type Jobs, type Message, type MessageHandler } from '../../src/index.ts';
 import { ConsumeMessage, type JobsModuleOptions } from '../../src/nestjs/index.ts';
 import { rabbitmq } from '../../src/transports/rabbitmq/index.ts';
-import { Log } from '../executor/support/log.ts';
 import { decorate, openShop } from './shop.ts';
 
 const shop = openShop();
@@ -97,18 +96,16 @@ test('a consumer keeps its receipts when its queue is configured, unless the ent
 });
 
 test('`false` switches only that consumer off', async () => {
-  const logger = new Log();
   const { broker } = await start(
     [
       ConsumeMessage(paid, { consumer: 'billing' }),
       ConsumeMessage({ queue: 'stock', consumer: 'old' }),
       ConsumeMessage({ queue: 'stock' }),
     ],
-    { consumers: { billing: false, old: false }, logger },
+    { consumers: { billing: false, old: false } },
   );
 
   expect(broker.sources).toEqual([{ queue: 'stock' }]);
-  expect(logger.of('queue_shared')).toEqual([]);
 });
 
 test('only a consumer that is switched on needs a broker', async () => {

@@ -177,13 +177,10 @@ describe('several methods on one queue', () => {
     ]);
   });
 
-  test('compete if none has a definition, with one warning', async () => {
-    const [broker, logger] = [new Broker(), new Log()];
-    const decorators = [queue, queue, queue, { queue: 'other' }].map(ConsumeMessage);
-    await shop.start(providersWith(...decorators), { broker, logger });
+  test('fail the start if two have no definition, because each would get half of the messages', async () => {
+    const started = shop.start(providersWith(ConsumeMessage(queue), ConsumeMessage(queue)), { broker: new Broker() });
 
-    expect(broker.log).toHaveLength(4);
-    expect(logger.of('queue_shared')).toMatchObject([{ queue: 'stock' }]);
+    await expect(started).rejects.toThrow('decorate only one method without a definition per queue');
   });
 
   test('stay apart if their queues differ', async () => {

@@ -1,8 +1,10 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { PermanentError, RetryAfterError, SnoozeError } from '../../src/index.ts';
+import { sha256 } from '../../src/core/basics/text.ts';
+import { nats } from '../../src/transports/nats/index.ts';
 import { dropOrm, forEachDriver } from '../support/orm.ts';
 import { until } from '../support/until.ts';
-import { aMessage, ids, World } from './world.ts';
+import { aMessage, ids, Receiver, World } from './world.ts';
 
 forEachDriver(driver => {
   let world: World;
@@ -12,6 +14,54 @@ forEachDriver(driver => {
   afterAll(() => dropOrm(world.orm));
 
   const isSent = async (id: string) => (await world.message(id)).state === 'sent';
+
+  test('a relay with another transport starts only when the first has stopped', async () => {
+    const [first, replica, other] = [world.relay(), world.relay(), world.relay({ transport: new Receiver() })];
+
+    const starts = await Promise.allSettled([first.start(), other.start(), replica.start()]);
+    expect(starts).toMatchObject([
+      { status: 'fulfilled' },
+      { reason: { option: 'transport' } },
+      { status: 'fulfilled' },
+    ]);
+    expect(other.isStarted).toBe(false);
+
+    await Promise.all([first.stop(), replica.stop(), other.start()]);
+  });
+
+  test('brokers with equal options count as one transport', async () => {
+    // They connect only for a message.
+    const brokerFor = (name: string) => nats({ connection: { servers: '127.0.0.1', name } });
+    await world.relay({ transport: brokerFor('a') }).start();
+
+    await world.relay({ transport: { ...brokerFor('a') } }).start();
+    for (const transport of [brokerFor('b'), { ...brokerFor('a'), publish: async () => {} }]) {
+      await expect(world.relay({ transport }).start()).rejects.toMatchObject({ option: 'transport' });
+    }
+  });
+
+  test.each(['xx', 'ü', '"'])('a message of more than 32 MiB as JSON is refused (%s)', async text => {
+    const content = text.repeat(2 ** 24);
+
+    await expect(world.add([{ id: 'large', content }])).rejects.toMatchObject({
+      code: 'INVALID_MESSAGE',
+      field: 'content',
+    });
+  });
+
+  if (driver === 'sqlite')
+    test('a larger message that is stored already is sent', async () => {
+      const document = JSON.stringify(aMessage({ id: 'old', content: 'x'.repeat(2 ** 25) }));
+      await world.add([{ id: 'old' }]);
+      await world.orm.em
+        .fork()
+        .execute('update durable_outbox_message set document = ?, document_sha256 = ?', [document, sha256(document)]);
+
+      await world.relay().start();
+      await until(() => world.receiver.taken.length > 0);
+
+      expect(world.receiver.taken[0]!.document.length).toBe(document.length);
+    });
 
   test('a message of a committed unit of work arrives unchanged, and its receipt is kept', async () => {
     world.receiver.answer = messages => messages.map(({ id }) => `got ${id}`);

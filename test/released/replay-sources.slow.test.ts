@@ -37,7 +37,7 @@ describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
       const consume = (tenant: string, handle: (id: string) => unknown) =>
         rabbitmq({ url: `${server.url}/${tenant}`, logger }).consume(
           jobs,
-          { queue: 'billing' },
+          { queue: 'billing', consumer: 'billing' },
           async (_, { id }) => void handle(id),
         );
       const reject = async (ids: readonly string[]) => {

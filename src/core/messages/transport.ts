@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { Message } from './message.ts';
 
 /** A message as a transport receives it. */
@@ -55,6 +56,19 @@ export const outageOnly: object = { [key]: true };
 
 export function rejectsOnlyInOutage(transport: Transport): boolean {
   return key in transport;
+}
+
+/** Keyed by `publish`, so that a spread copy of a transport keeps its configuration unless it replaces that method. */
+const configurations = new WeakMap<object, object>();
+
+export function setConfiguration({ publish }: { readonly publish: object }, options: object): void {
+  configurations.set(publish, options);
+}
+
+/** Whether they are one object, or brokers with equal options. */
+export function isSameTransport(a: Transport, b: Transport): boolean {
+  const [ofA, ofB] = [a, b].map(({ publish }: { readonly publish: object }) => configurations.get(publish));
+  return a === b || (ofA !== undefined && isDeepStrictEqual(ofA, ofB));
 }
 
 const startCheck = Symbol.for('mikro-orm-jobs.startCheck');

@@ -30,12 +30,16 @@ export type Kafka = Broker<KafkaConsumerOptions>;
 export function kafka(options: KafkaOptions): Kafka {
   const resolved = resolveKafkaOptions(options);
 
-  const broker = brokerOf<KafkaConsumerOptions>(kafkaPublisher(resolved), async (jobs, ofConsumer, handle) => {
-    const consumer = kafkaConsumer(resolved, jobs, ofConsumer, handle);
-    // Only librdkafka knows all its properties. A client that never connects holds no thread or socket.
-    createClient((await loadClients()).KafkaConsumer, consumerConfigOf(resolved, ofConsumer));
-    return consumer.start();
-  });
+  const broker = brokerOf<KafkaConsumerOptions>(
+    resolved,
+    kafkaPublisher(resolved),
+    async (jobs, ofConsumer, handle) => {
+      const consumer = kafkaConsumer(resolved, jobs, ofConsumer, handle);
+      // Only librdkafka knows all its properties. A client that never connects holds no thread or socket.
+      createClient((await loadClients()).KafkaConsumer, consumerConfigOf(resolved, ofConsumer));
+      return consumer.start();
+    },
+  );
 
   return Object.freeze({
     ...broker,

@@ -19,7 +19,7 @@ export type Nats = Broker<NatsConsumerOptions>;
 export function nats(options: NatsOptions): Nats {
   const resolved = resolveNatsOptions(options);
 
-  return brokerOf<NatsConsumerOptions>(natsPublisher(resolved), async (jobs, ofConsumer, handle) =>
+  return brokerOf<NatsConsumerOptions>(resolved, natsPublisher(resolved), async (jobs, ofConsumer, handle) =>
     natsConsumer(resolved, jobs, ofConsumer, handle).start(),
   );
 }

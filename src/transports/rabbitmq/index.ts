@@ -19,7 +19,7 @@ export type Rabbitmq = Broker<RabbitmqConsumerOptions>;
 export function rabbitmq(options: RabbitmqOptions): Rabbitmq {
   const resolved = resolveRabbitmqOptions(options);
 
-  return brokerOf<RabbitmqConsumerOptions>(rabbitmqPublisher(resolved), async (jobs, ofConsumer, handle) =>
+  return brokerOf<RabbitmqConsumerOptions>(resolved, rabbitmqPublisher(resolved), async (jobs, ofConsumer, handle) =>
     rabbitmqConsumer(resolved, jobs, ofConsumer, handle).start(),
   );
 }

@@ -47,7 +47,9 @@ export class Billing {
 
   async consume(handle: HandleMessage<TestOrm['em']>, options: object = {}) {
     const source = { ...this.queue.source, ...options };
-    const consumer = await brokerAt(this.#server.url, this.log).consume(this.jobs, source as never, handle);
+    // One `Jobs` would refuse a second handler for the queue.
+    const replica = { unitOfWork: this.jobs.unitOfWork };
+    const consumer = await brokerAt(this.#server.url, this.log).consume(replica, source as never, handle);
     this.#consumers.push(consumer);
 
     return consumer;

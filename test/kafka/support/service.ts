@@ -75,8 +75,10 @@ export class Service {
     const config = options.config?.['group.protocol']
       ? options.config
       : { 'heartbeat.interval.ms': 200, ...options.config };
+    // One `Jobs` would refuse a second handler for the group.
+    const replica = { unitOfWork: this.jobs.unitOfWork };
     const consumer = await broker.consume(
-      this.jobs,
+      replica,
       { group: this.name, topics: [this.name], ...options, config },
       handle,
     );

@@ -41,7 +41,7 @@ export const layers: readonly Layer[] = [
     ['node:async_hooks', 'node:os', 'node:timers/promises', 'node:v8'],
   ),
   folder('core/job', ['core/input', 'core/internal-api', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
-  folder('core/messages', ['core/input', 'core/basics', 'core/job'], ['uuid']),
+  folder('core/messages', ['core/input', 'core/basics', 'core/job'], ['node:util', 'uuid']),
   folder('core/contracts', ['core/internal-api', 'core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `admin`.
   folder('core/rules', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
@@ -183,9 +183,10 @@ export const layers: readonly Layer[] = [
     [],
   ),
   file('transports/key-option.ts', [], []),
+  file('transports/rivals.ts', ['core', 'unit-of-work', 'transports/source.ts'], ['node:util']),
   folder(
     'transports/held',
-    ['core', 'unit-of-work', 'transports/source.ts', 'transports/key-option.ts'],
+    ['core', 'unit-of-work', 'transports/source.ts', 'transports/rivals.ts', 'transports/key-option.ts'],
     ['node:buffer'],
   ),
   file(
