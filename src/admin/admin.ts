@@ -85,8 +85,8 @@ export interface Admin {
   /** Counts queued jobs that no active executor handles, and that would therefore wait forever. */
   unknown(): Promise<UnknownJobs[]>;
   /**
-   * Cancels matching jobs that haven't finished, and interrupted ones if `states` asks for them. It skips `onCancel` jobs
-   * unless the filter has `names` or `ids`.
+   * Cancels matching jobs, each as `cancel()` does. It skips dead letters unless the filter has
+   * `subject`, `ids` or their `states`, and `onCancel` jobs unless it has `names` or `ids`.
    */
   cancelAll(filter: JobFilter, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;
 }

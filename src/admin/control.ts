@@ -105,8 +105,8 @@ export interface Control extends JobControl, JobsById {
   counts(filter?: Omit<JobFilter, 'scope'>): Promise<JobCounts>;
 
   /**
-   * Cancels matching jobs of this scope that haven't finished, and interrupted ones if `states` asks for them. It skips
-   * `onCancel` jobs unless the filter has `names` or `ids`.
+   * Cancels matching jobs of this scope, each as `cancel()` does. It skips dead letters unless the filter has
+   * `subject`, `ids` or their `states`, and `onCancel` jobs unless it has `names` or `ids`.
    */
   cancelAll(filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }): Promise<BulkAnswer>;
 

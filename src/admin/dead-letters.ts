@@ -70,9 +70,9 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
    */
   groups(filter?: Omit<Filter, 'group'> & { readonly newest?: number }): Promise<DeadLetterGroups>;
   /**
-   * Requeues dead letters with their remaining attempts; jobs with none left are skipped. With `children`, jobs that
-   * were cancelled because of them are requeued too, and aren't counted. The older matches of their limit keys go
-   * first, even beyond `limit`. A workflow that has had its `onCancel` job is skipped.
+   * Requeues dead letters with their remaining attempts; jobs with none left are skipped. Jobs that were cancelled
+   * because of them are requeued too, and aren't counted. The older matches of their limit keys go first, even beyond
+   * `limit`. A workflow that has had its `onCancel` job is skipped, and so is a job whose `dedupe` key another holds.
    */
   retry(filter: Filter, options: BulkOptions & ChildrenOption): Promise<BulkAnswer>;
   /** Like `retry`, with a fresh set of attempts. To repair a payload, use `scope(s).resurrect(id, { repaired })`. */

@@ -86,13 +86,9 @@ function checkDatabaseName({ database }: Connected, expected: string | undefined
   }
 }
 
-const childrenAdvice =
-  'Its dependent jobs stay cancelled: `retry` them too. `retry --children` requeues a job together with them.';
-
 /** Prints the library's warnings as readable lines. */
 function loggerOf(stderr: Printer): Logger {
-  const print = ({ event }: { readonly event?: unknown }, message: string) =>
-    stderr.line(styled('yellow', '! '), event === 'children_left_cancelled' ? childrenAdvice : message);
+  const print = (_: unknown, message: string) => stderr.line(styled('yellow', '! '), message);
   return { info: () => {}, warn: print, error: print };
 }
 

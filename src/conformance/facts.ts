@@ -36,6 +36,7 @@ import { releasing } from './facts/releasing.ts';
 import { resolving } from './facts/resolving.ts';
 import { resurrecting } from './facts/resurrecting.ts';
 import { repairs } from './facts/repairs.ts';
+import { requeueingDedupeKeys } from './facts/requeueing-dedupe-keys.ts';
 import { requeueingDependents } from './facts/requeueing-dependents.ts';
 import { retrying } from './facts/retrying.ts';
 import { runningNow } from './facts/running-now.ts';
@@ -91,6 +92,7 @@ export const factGroups: readonly FactGroup[] = Object.freeze([
   markingSucceeded,
   bulkChanges,
   requeueingDependents,
+  requeueingDedupeKeys,
   repairs,
   runningNow,
   continuations,

@@ -104,7 +104,10 @@ export function encodeJobKey({ scope, id }: JobKey): string {
 function eligibleTarget(name: BulkName, { scope, filter }: BulkTarget, until: Date): BulkTarget {
   const before = name === 'bulk-cancel' ? 'createdBefore' : 'finishedBefore';
   const earlier = filter[before];
-  const states = eligibleStates[name].filter(state => filter.states?.includes(state) ?? true);
+  // As in `cancelAll()`, only jobs that were selected one by one are cancelled after they have failed.
+  const isPicked = name === 'bulk-cancel' && filter.ids !== undefined;
+  const eligible = isPicked ? ([...activeStates, 'failed', 'interrupted'] as const) : eligibleStates[name];
+  const states = eligible.filter(state => filter.states?.includes(state) ?? true);
 
   return {
     scope,
@@ -230,7 +233,7 @@ export async function applyBulkAction(
 
   switch (name) {
     case 'bulk-retry':
-      return api.deadLetters.resurrect(deadLetterFilter(filter), { ...options, children: true });
+      return api.deadLetters.resurrect(deadLetterFilter(filter), options);
     case 'bulk-cancel':
       return 'admin' in api ? api.admin.cancelAll(filter, options) : api.cancelAll(filter, options);
     case 'bulk-purge':

@@ -43,9 +43,15 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     await jobs.resurrect('c');
 
     expect(await noted(jobs)).toEqual([
-      { ...alone, action: 'resurrect', target: 'a', answer: 'queued', details: { priority: 5, repaired: true } },
+      {
+        ...alone,
+        action: 'resurrect',
+        target: 'a',
+        answer: 'queued',
+        details: { children: true, priority: 5, repaired: true },
+      },
       { ...alone, action: 'cancel', target: 'a', answer: 'cancelled', details: { reason: 'wrong card' } },
-      { ...alone, action: 'resurrect', target: 'a', answer: 'queued' },
+      { ...alone, action: 'resurrect', target: 'a', answer: 'queued', details: { children: true } },
       { ...alone, action: 'mark_succeeded', target: 'b', answer: 'succeeded', details: { resultRef: 'ch_1' } },
       { ...alone, action: 'run_now', target: 'later', answer: 'due' },
     ]);
@@ -55,7 +61,6 @@ function defineShared(jobsOf: () => Jobs | MemoryJobs): void {
     const jobs = jobsOf();
     await fail(jobs, 'a');
 
-    await jobs.cancel('a', { actor });
     await jobs.retry('a', { actor });
     await jobs.runNow('a', { actor });
     await jobs.cancel('nobody', { actor });

@@ -38,25 +38,23 @@ forEachDriver(driver => {
     return events as never;
   }
 
-  test('a retry reports how many children stay cancelled, and they can still be requeued with the job', async () => {
+  test('`children: false` leaves the children cancelled, and a second retry requeues them', async () => {
     await aFailedOrder();
 
-    const alone = await eventsOf(async () => expect(await jobs().retry('charge')).toBe('queued'));
+    const alone = await eventsOf(async () => expect(await jobs().retry('charge', { children: false })).toBe('queued'));
     const later = await eventsOf(async () => {
-      expect(await jobs().retry('charge', { children: true, actor: 'ann' })).toBe('not_finished');
+      expect(await jobs().retry('charge', { actor: 'ann' })).toBe('not_finished');
     });
 
-    expect(alone.map(({ event }) => event)).toEqual(['job_retried', 'children_left_cancelled']);
-    expect(alone[1]).toEqual({ event: 'children_left_cancelled', scope: '', id: 'charge', children: 1 });
-    expect(hosts[0]!.log.of('children_left_cancelled')).toHaveLength(1);
+    expect(alone.map(({ event }) => event)).toEqual(['job_retried']);
     const back = later.map(({ event, id }) => `${event} ${id}`).sort();
     expect(back).toEqual(['job_retried receipt', 'job_retried report']);
     expect(await statesOf('charge', 'receipt', 'report', 'mail')).toEqual(['queued', 'awaiting', 'awaiting', 'cancelled']);
   });
 
   test.each<[string, (control: JobControl) => Promise<string>]>([
-    ['a retry', control => control.retry('charge', { children: true })],
-    ['a resurrection', control => control.resurrect('charge', { children: true, queue: 'careful' })],
+    ['a retry', control => control.retry('charge')],
+    ['a resurrection', control => control.resurrect('charge', { queue: 'careful' })],
   ])('%s requeues all children in one call, and is rolled back with an enclosing transaction', async (_, bringBack) => {
     await aFailedOrder();
     const heard: string[] = [];
@@ -82,10 +80,9 @@ forEachDriver(driver => {
     await aFailedOrder();
 
     const events = await eventsOf(() => jobs().markSucceeded('charge'));
-    await jobs().retry('charge', { children: true });
 
-    expect(events).toContainEqual({ event: 'children_left_cancelled', scope: '', id: 'charge', children: 1 });
-    expect(await statesOf('charge', 'receipt', 'report')).toEqual(['succeeded', 'queued', 'awaiting']);
+    expect(events.map(({ event }) => event)).toEqual(['job_marked_succeeded', 'job_retried', 'job_retried']);
+    expect(await statesOf('charge', 'receipt', 'report', 'mail')).toEqual(['succeeded', 'queued', 'awaiting', 'cancelled']);
   });
 
   test('a bulk retry also requeues the children, whether or not they match the filter', async () => {
@@ -93,7 +90,7 @@ forEachDriver(driver => {
     await aFailedOrder('b-');
 
     const retry = (includeCancelled: boolean) => {
-      return jobs().deadLetters.retry({ includeCancelled, reasons: ['timeout', 'cancelled_by_parent'] }, { limit: 9, children: true });
+      return jobs().deadLetters.retry({ includeCancelled, reasons: ['timeout', 'cancelled_by_parent'] }, { limit: 9 });
     };
     expect(await retry(false)).toEqual({ matched: 2, affected: 2 });
     expect(await statesOf('a-charge', 'a-receipt', 'a-report', 'b-report')).toEqual(['queued', ...Array(3).fill('awaiting')]);
@@ -105,10 +102,10 @@ forEachDriver(driver => {
 
   test('a repair from another definition changes neither the job nor its children', async () => {
     await aFailedOrder();
-    await jobs().markSucceeded('charge');
+    await jobs().markSucceeded('charge', { children: false });
 
     const repaired = buildReport.create({});
-    await expect(jobs().resurrect('charge', { repaired, children: true })).rejects.toMatchObject({ code: 'REPAIR_MISMATCH' });
+    await expect(jobs().resurrect('charge', { repaired })).rejects.toMatchObject({ code: 'REPAIR_MISMATCH' });
 
     expect(await statesOf('receipt')).toEqual(['cancelled']);
   });

@@ -12,13 +12,17 @@ const sendMail = defineJob<{ to: string }>()({ name: 'mail.send' });
 
 const silence = new EventStream(consoleLogger);
 
-/** A store that records its calls, and in which no job has cancelled children. */
+/** A store that records its calls. */
 function world() {
   const asked: unknown[][] = [];
   const entered: string[] = [];
   const store = new Proxy({} as ControlStores['jobs'], {
-    get: (_, method) =>
-      method === 'cancelledChildren' ? async () => 0 : async (...args: unknown[]) => void asked.push([method, ...args]),
+    get:
+      (_, method) =>
+      async (...args: unknown[]) => {
+        asked.push([method, ...args]);
+        return method === 'returnFamily' ? { answer: 'not_found', children: [] } : undefined;
+      },
   });
 
   const withStores: WithStores = (operation, work) => {
@@ -53,11 +57,12 @@ test('every call addresses a job in its own scope only', async () => {
     ['get', key],
     ['attempts', key],
     ['cancel', key, { reason: 'withdrawn' }],
-    ['retry', key, { at: 5000 }],
+    ['returnFamily', key, { budget: 'rest', at: 5000 }],
     [
-      'resurrect',
+      'returnFamily',
       key,
       {
+        budget: 'fresh',
         repair: { name: 'mail.send', version: '1', payload: '{"to":"ada"}' },
         priority: 5,
         queue: 'slow',
@@ -92,7 +97,7 @@ test('without options a cancel has no reason and a retry no time', async () => {
   await control('').retry('a');
   await control('').retry('a', { at: undefined });
 
-  expect(asked.map(([, , options]) => options)).toEqual([{}, {}, {}, {}]);
+  expect(asked.map(([, , options]) => options)).toEqual([{}, {}, { budget: 'rest' }, { budget: 'rest' }]);
 });
 
 test('every call passes its name to the entry check before it reaches the store', async () => {
@@ -215,5 +220,5 @@ test.each([new Date(0), new Date('2255-01-01T00:00:00Z')])('a time from 1970 to 
 
   await control('').retry('a', { at });
 
-  expect(asked).toEqual([['retry', { scope: '', id: 'a' }, { at: at.getTime() * 1000 }]]);
+  expect(asked).toEqual([['returnFamily', { scope: '', id: 'a' }, { budget: 'rest', at: at.getTime() * 1000 }]]);
 });

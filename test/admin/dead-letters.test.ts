@@ -94,7 +94,10 @@ forEachDriver(driver => {
     await jobs().submit(Array.from({ length: 300 }, () => mail.create({}, { scope: 'flow', after: [first] })));
     await jobs().scope('flow').cancel('first');
 
-    const answer = await letters().resurrect({ scope: 'flow', includeCancelled: true }, { limit: 'all' });
+    const answer = await letters().resurrect(
+      { scope: 'flow', includeCancelled: true },
+      { limit: 'all', children: false },
+    );
 
     expect(answer).toEqual({ matched: 301, affected: 301 });
     expect((await jobs().scope('flow').counts()).byState).toMatchObject({ queued: 1, awaiting: 300 });

@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { defineJob, defineWorkflow, PermanentError, type Jobs, type Submission } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
@@ -150,10 +150,7 @@ function defineShared(on: { readonly jobs: Jobs; readonly clock: ManualClock }):
 
     await end(on.jobs, 'charge', 'failed');
     await expectRefusal('a', 'parents_not_succeeded');
-    const warned = jest.spyOn(console, 'warn').mockImplementation(() => {});
-    await on.jobs.resurrect('charge');
-    expect(warned.mock.calls).toMatchObject([[expect.any(String), { event: 'children_left_cancelled' }]]);
-    warned.mockRestore();
+    await on.jobs.resurrect('charge', { children: false });
     await expectRefusal('a', 'parents_not_succeeded');
     await end(on.jobs, 'charge', 'failed');
     expect(await on.jobs.scope('').purge({ ids: ['charge'] }, { limit: 1 })).toMatchObject({ affected: 1 });

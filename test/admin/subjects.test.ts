@@ -37,7 +37,7 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     expect(await on.jobs.get(given.at(-1)!.id)).not.toHaveProperty('subject');
     for (const each of subjects) {
       expect((await on.jobs.admin.list({ subject: each })).jobs).toMatchObject([{ subject: each }]);
-      expect(await on.jobs.cancelBySubject(each)).toEqual({ cancelled: 1, requested: 0 });
+      expect(await on.jobs.cancelBySubject(each)).toEqual({ cancelled: 1, requested: 0, withdrawn: 0 });
     }
   });
 
@@ -123,9 +123,13 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     await on.jobs.submit([charge.create(42), remind.create(42)]);
     await testJobs(on.jobs).drain({ handlers: [on.jobs.handler(charge, fail)] });
 
-    expect(await on.jobs.cancelBySubject(subject)).toEqual({ cancelled: 1, requested: 0 });
+    expect(await on.jobs.cancelBySubject(subject)).toEqual({ cancelled: 1, requested: 0, withdrawn: 1 });
     expect(Object.values(await states({ names: ['ship'] }))).toEqual(['queued']);
-    expect(await on.jobs.cancelBySubject(subject, { names: ['ship'] })).toEqual({ cancelled: 1, requested: 0 });
+    expect(await on.jobs.cancelBySubject(subject, { names: ['ship'] })).toEqual({
+      cancelled: 1,
+      requested: 0,
+      withdrawn: 0,
+    });
   });
 
   test('occurrences get the current subject of their schedule', async () => {
@@ -143,7 +147,7 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     expect(seen).toEqual(['order:1', 'order:2', undefined]);
   });
 
-  test("cancelBySubject() cancels the scope's unfinished jobs with those names", async () => {
+  test("cancelBySubject() cancels the scope's jobs with those names", async () => {
     await on.jobs.submit(reminders('failed'));
     await failAll();
     await on.jobs.submit([...reminders('a', 'b'), ship.create(42, { id: 'name' }), remind.create(7, { id: 'order' })]);
@@ -151,12 +155,12 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     await on.jobs.store.tryStart({ scope: '', id: 'b' }, 'executor-1');
     const options = { names: ['remind'], reason: 'withdrawn', actor: 'bob' };
 
-    expect(await on.jobs.cancelBySubject(subject, { names: [] })).toEqual({ cancelled: 0, requested: 0 });
-    expect(await on.jobs.cancelBySubject(subject, options)).toEqual({ cancelled: 1, requested: 1 });
-    expect(await on.jobs.cancelBySubject(subject, options)).toEqual({ cancelled: 0, requested: 1 });
+    expect(await on.jobs.cancelBySubject(subject, { names: [] })).toEqual({ cancelled: 0, requested: 0, withdrawn: 0 });
+    expect(await on.jobs.cancelBySubject(subject, options)).toEqual({ cancelled: 1, requested: 1, withdrawn: 1 });
+    expect(await on.jobs.cancelBySubject(subject, options)).toEqual({ cancelled: 0, requested: 1, withdrawn: 0 });
 
     expect(await states()).toEqual({
-      failed: 'failed',
+      failed: 'cancelled',
       a: 'cancelled',
       b: 'running',
       name: 'queued',
@@ -164,14 +168,14 @@ function defineShared(on: { readonly jobs: Jobs }): void {
       scope: 'queued',
     });
     expect(await on.jobs.get('b')).toMatchObject({ cancelReason: 'withdrawn', changedBy: 'bob' });
-    expect((await on.jobs.admin.audit({ actions: ['cancel'] })).entries).toHaveLength(2);
+    expect((await on.jobs.admin.audit({ actions: ['cancel'] })).entries).toHaveLength(3);
   });
 
   test('children with the subject are cancelled directly, and others because of their parent', async () => {
     const after = reminders('parent');
     await on.jobs.submit([ship.create(42, { id: 'same', after }), ...after, ship.create(7, { id: 'other', after })]);
 
-    expect(await on.jobs.cancelBySubject(subject)).toEqual({ cancelled: 2, requested: 0 });
+    expect(await on.jobs.cancelBySubject(subject)).toEqual({ cancelled: 2, requested: 0, withdrawn: 0 });
 
     expect(await states({ reasons: ['cancel_requested'] })).toEqual({ parent: 'cancelled', same: 'cancelled' });
     expect(await states({ subject: 'order:7' })).toEqual({ other: 'cancelled' });
@@ -202,7 +206,7 @@ function defineShared(on: { readonly jobs: Jobs }): void {
     });
     await testJobs(on.jobs).drain({ handlers: [handler] });
 
-    expect(await cancel()).toEqual({ cancelled: 1, requested: 0 });
+    expect(await cancel()).toEqual({ cancelled: 1, requested: 0, withdrawn: 0 });
   });
 
   test('it cancels 1,000 jobs, but none of 1,001', async () => {
@@ -340,7 +344,7 @@ forEachDriver(driver => {
       .then(states)
       .finally(() => em.commit());
 
-    expect(await call).toEqual({ cancelled: 2, requested: 0 });
+    expect(await call).toEqual({ cancelled: 2, requested: 0, withdrawn: 0 });
     expect(meanwhile).toEqual({ a: 'queued', b: 'queued', c: 'queued' });
   });
 
@@ -365,7 +369,7 @@ forEachDriver(driver => {
       await on.jobs.submit(reminders('new'));
       await on.jobs.cancel('finished');
 
-      expect(await on.jobs.in(em).cancelBySubject(subject)).toEqual({ cancelled: 2, requested: 0 });
+      expect(await on.jobs.in(em).cancelBySubject(subject)).toEqual({ cancelled: 2, requested: 0, withdrawn: 0 });
       await on.jobs.submit(reminders('later'));
     } finally {
       await em.commit();
@@ -394,7 +398,7 @@ forEachDriver(driver => {
         .cancelBySubject(subject)
         .finally(() => em.commit());
 
-      expect(result).toEqual({ cancelled: 2, requested: 0 });
+      expect(result).toEqual({ cancelled: 2, requested: 0, withdrawn: 0 });
       await closeOrm(orm);
     } finally {
       await onMysqlServer(driver, `drop user ${user}`);

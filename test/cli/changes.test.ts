@@ -38,16 +38,36 @@ test('an inapplicable action names the alternative and exits with 1', async () =
   expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: 'shop\n✗ nix was not found\n' });
 });
 
-test.each(['retry', 'resurrect'])('%s --children reports the children of a succeeded parent', async command => {
+test.each(['retry', 'resurrect'])('%s reports the children of a succeeded parent', async command => {
   await on.jobs.submit(aSubmission({ id: 'child', after: [{ scope: '', id: 'a' }] }));
   await on.store.markSucceeded({ scope: '', id: 'a' }, { resultRef: null });
   const out = 'shop\n✗ a has already succeeded\n';
 
-  const first = await operator.types(command, 'a', '--children');
+  expect(await operator.types(command, 'a', '--alone')).toMatchObject({ code: 1, out });
+  const first = await operator.types(command, 'a');
 
   expect(await stateOf('child')).toBe('queued');
   expect(first).toMatchObject({ code: 1, out: `${out}✓ 1 dependent job requeued\n` });
-  expect(await operator.types(command, 'a', '--children')).toMatchObject({ code: 1, out });
+  expect((await operator.types(command, 'a', '--children')).err).toContain('it is the default');
+});
+
+test('cancel --subject also cancels failed jobs, and cancel --name leaves them', async () => {
+  await failJob(on, aSubmission({ id: 'charge', subject: 'order:1', maxAttempts: 1 }));
+
+  await operator.types('cancel', '--name', 'mail.send', '--yes');
+  await operator.types('cancel', '--subject', 'order:1', '--yes');
+
+  expect([await stateOf('a'), await stateOf('charge')]).toEqual(['failed', 'cancelled']);
+});
+
+test('a retry says that another job has the dedupe key', async () => {
+  await failJob(on, aSubmission({ id: 'old', dedupe: { key: 'k' }, maxAttempts: 1 }));
+  await on.jobs.submit(aSubmission({ dedupe: { key: 'k' } }));
+
+  expect(await operator.types('resurrect', 'old')).toMatchObject({
+    code: 1,
+    out: expect.stringContaining('dedupe key'),
+  });
 });
 
 test('an action command takes the same filter as list', async () => {
@@ -140,8 +160,8 @@ test.each([
   [['cancel'], 'Specify job IDs or the filters of `list`'],
   [['cancel', 'a', '--state', 'queued'], 'Specify job IDs or filters, not both.'],
   [
-    ['cancel', '--state', 'failed'],
-    'Invalid --state "failed" for `cancel`. Use one of: awaiting, queued, running, interrupted.',
+    ['cancel', '--state', 'succeeded'],
+    'Invalid --state "succeeded" for `cancel`. Use one of: awaiting, queued, running, failed,',
   ],
   [['purge', '--state', 'succeeded', '--yes', '--database', 'shop'], 'add --scope NAME'],
   [['retry', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],

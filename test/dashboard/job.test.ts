@@ -110,9 +110,17 @@ forEachDriver(driver => {
       await failJob(on, parent);
       await on.store.resolve({ limit: 10 });
 
-      expect(await send({ action: 'retry', children: 'yes' })).toContain('The job was requeued.');
+      expect(await send({ action: 'retry' })).toContain('The job was requeued.');
       expect([await stateOf(), await stateOf('child')]).toEqual(['queued', 'awaiting']);
       expect((await on.jobs.get('order-1'))!.changedBy).toBe('ann');
+    });
+
+    test("isn't retried while another job has its dedupe key, but can be cancelled", async () => {
+      await failJob(on, aSubmission({ id: 'order-1', dedupe: { key: 'k' } }));
+      await on.jobs.submit(aSubmission({ dedupe: { key: 'k' } }));
+
+      expect(await send({ action: 'retry' })).toContain('Another job has its dedupe key');
+      expect(await send({ action: 'cancel' })).toContain('cancelled, but its work may have been done');
     });
 
     test('is retried with its remaining attempts on request', async () => {

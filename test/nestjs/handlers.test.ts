@@ -224,7 +224,7 @@ test("a provider cancels a subject's jobs in the transaction of the injected Ent
     return jobs.in(em).cancelBySubject('order:42');
   });
 
-  expect(result).toEqual({ cancelled: 1, requested: 0 });
+  expect(result).toEqual({ cancelled: 1, requested: 0, withdrawn: 0 });
 });
 
 test('an additional ORM can be used in handlers, and has its own jobs', async () => {

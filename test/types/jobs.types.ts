@@ -126,7 +126,14 @@ export async function control(): Promise<void> {
   void (true satisfies SameType<CancelAnswer, 'cancelled' | 'requested' | 'finished' | 'not_found'>);
   void (true satisfies SameType<
     RetryAnswer,
-    'queued' | 'awaiting' | 'no_starts_left' | 'not_finished' | 'succeeded' | 'parents_not_succeeded' | 'not_found'
+    | 'queued'
+    | 'awaiting'
+    | 'duplicate'
+    | 'no_starts_left'
+    | 'not_finished'
+    | 'succeeded'
+    | 'parents_not_succeeded'
+    | 'not_found'
   >);
   void (true satisfies SameType<RunNowAnswer, 'due' | 'not_queued' | 'not_found'>);
   void (true satisfies SameType<MarkSucceededAnswer, 'succeeded' | 'cancelled' | 'not_finished' | 'not_found'>);

@@ -4,6 +4,7 @@ import type { JobFilter, ListPosition } from '../../core/contracts/job-queries.t
 import type { DeferredJob, Descendants } from '../../core/contracts/operator-actions.ts';
 import type { JobLister } from '../../core/contracts/store.ts';
 import { emitResurrected, emitRetried, isRequeued } from '../../core/events/event-stream.ts';
+import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ControlStores } from '../with-stores.ts';
 import {
   bulk,
@@ -37,10 +38,17 @@ export class FamilyRequeue {
 
   async run(filter: JobFilter, options: BulkOptions, rules: BulkRules): Promise<BulkAnswer> {
     const change: ChangeMany = (keys, onlyIf) => this.#change(keys, onlyIf);
+    let unkeyed: JobKey[] = [];
+    const changeableAmong = (page: JobSnapshot[]) => {
+      // Only jobs with a limit key are listed again, so the others needn't fill the memory of a long call.
+      unkeyed.forEach(key => this.#requeued.delete(keyText(key)));
+      unkeyed = page.filter(({ limitKey }) => limitKey === undefined);
+      return rules.changeableAmong?.(page) ?? page;
+    };
     let answer: BulkAnswer;
     let extra: number;
     try {
-      answer = await bulk(this.#parts.lister, filter, options, change, rules);
+      answer = await bulk(this.#parts.lister, filter, options, change, { ...rules, changeableAmong });
     } finally {
       // Also after `onProgress` has thrown: the parents no longer match, so a second call wouldn't find these children.
       extra = await this.#finish(filter);

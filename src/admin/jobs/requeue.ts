@@ -19,30 +19,21 @@ export async function requeueWithDescendants(
   return family;
 }
 
-/**
- * Runs a call that requeues a job, or marks it as succeeded, without its children. The call's result can't report
- * children that stay cancelled, so an event does. They are counted first, so that a failed count changes nothing.
- */
-export async function requeueWithoutChildren<Answer extends string>(
-  store: Store,
-  events: EventEmitter,
-  key: JobKey,
-  change: () => Promise<Answer>,
-): Promise<Answer> {
-  const children = await store.cancelledChildren(key);
-  const answer = await change();
-  if (children > 0 && ['queued', 'awaiting', 'succeeded'].includes(answer)) {
-    events.emit({ event: 'children_left_cancelled', ...key, children });
-  }
-
-  return answer;
-}
-
 /** @throws InvalidOptionError */
-export function isWithChildren(children: boolean | undefined = false): boolean {
+export function isWithChildren(children: boolean | undefined = true): boolean {
   if (typeof children !== 'boolean') {
     throw new InvalidOptionError('children', 'be true or false', children);
   }
 
   return children;
+}
+
+/** Runs a call that requeues a job, or marks it as succeeded, without its children. */
+export function requeueWithoutChildren<Answer>(
+  _store: Store,
+  _events: EventEmitter,
+  _key: JobKey,
+  change: () => Promise<Answer>,
+): Promise<Answer> {
+  return change();
 }

@@ -35,6 +35,8 @@ export interface Change {
   readonly states: readonly JobState[];
   /** The subset of `states` that is used without `--state`. @default all */
   readonly defaultStates?: readonly JobState[];
+  /** Replaces `defaultStates` with `--subject`. */
+  readonly subjectStates?: readonly JobState[];
   /** Follows the job count in the line that is printed before confirmation, such as `would be retried`. */
   readonly previewText: string;
   /** Changes one job, and returns a key of `resultTexts`. */
@@ -145,7 +147,7 @@ async function inKeyOrder({ admin }: Jobs, found: ReadonlyMap<string, JobSnapsho
   return [...found].sort(([, a], [, b]) => rankOf(b) - rankOf(a));
 }
 
-/** Counts the jobs that `--children` requeues by their events, because a change's result describes only the job `id`. */
+/** Counts the dependent jobs that are requeued by their events, because a change's result describes only the job `id`. */
 async function countingDependents({ events }: Jobs, id: string, change: () => Promise<string>) {
   let dependents = 0;
   const unsubscribe = events.subscribe(event => {
@@ -234,8 +236,9 @@ async function changeMatching(
 /**
  * @throws CliError for a state that the command doesn't apply to: it would change nothing, or jobs that weren't listed
  */
-function filterOf({ values }: Invocation, { name, states, defaultStates = states }: Change, now: number): JobFilter {
-  const filter = jobFilterOf(values, now, defaultStates);
+function filterOf({ values }: Invocation, change: Change, now: number): JobFilter {
+  const { name, states, defaultStates = states, subjectStates = defaultStates } = change;
+  const filter = jobFilterOf(values, now, values.has('subject') ? subjectStates : defaultStates);
   const impossible = filter.states!.find(state => !states.includes(state));
   if (impossible !== undefined) {
     throw usageError(`Invalid --state "${impossible}" for \`${name}\`. Use one of: ${states.join(', ')}.`);

@@ -8,6 +8,7 @@ import {
   type Jobs,
   type ScopedJobs,
 } from '../../index.ts';
+import { cancellableStates } from '../../core/job/states.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import type { Change } from './change-jobs.ts';
@@ -19,17 +20,18 @@ const requeueResults = {
   awaiting: '✓ is awaiting its parent jobs',
   not_finished: "hasn't finished: cancel it first, or wait until it finishes",
   succeeded: 'has already succeeded',
-  parents_not_succeeded: "depends on jobs that haven't succeeded: retry those with --children",
+  parents_not_succeeded: "depends on jobs that haven't succeeded: retry those first",
+  duplicate: 'is a duplicate: another job has its dedupe key, so cancel one of them',
   compensated:
     'has had its onCancel job: use `run-again --force`, or `resurrect --redo` for every step that was undone',
   ...notFound,
 };
 const childrenOption: Options = {
-  children: { summary: 'Also requeues the dependent jobs that were cancelled as a result.' },
+  alone: { summary: "Doesn't requeue the dependent jobs that were cancelled as a result." },
 };
 
 function withChildren(values: OptionValues) {
-  return values.has('children') ? { children: true } : {};
+  return values.has('alone') ? { children: false } : {};
 }
 
 const retry: Change = {
@@ -85,11 +87,12 @@ const resurrect: Change = {
 
 const cancel: Change = {
   name: 'cancel',
-  summary: 'Cancels unfinished or interrupted jobs.',
+  summary: 'Cancels jobs. Failed and interrupted ones need an ID, --subject or --state.',
   options: { because: { value: 'TEXT', summary: 'The reason, which is stored with the job.' } },
   examples: ["cancel order-77:charge --because 'wrong month'", 'cancel --name report.build --state queued'],
-  states: [...activeStates, 'interrupted'],
+  states: cancellableStates,
   defaultStates: activeStates,
+  subjectStates: cancellableStates,
   previewText: 'would be cancelled',
   changeOne: (jobs, id, { actor, values }) => cancelOrWithdraw(jobs, id, { actor, ...cancelReasonOf(values) }),
   resultTexts: {
@@ -114,6 +117,7 @@ const markSucceeded: Change = {
   summary: "Marks failed or interrupted jobs as succeeded. This can't be undone.",
   options: {
     ...groupOption,
+    ...childrenOption,
     result: { value: 'TEXT', summary: 'The result to store in place of a return value from the handler.' },
   },
   examples: ['mark-succeeded order-4:charge --result charge/ch_17'],
@@ -121,7 +125,7 @@ const markSucceeded: Change = {
   defaultStates: ['interrupted'],
   previewText: 'would be permanently marked as succeeded',
   changeOne: (jobs, id, { actor, values }) =>
-    jobs.markSucceeded(id, { actor, resultRef: values.text('result') ?? null }),
+    jobs.markSucceeded(id, { actor, resultRef: values.text('result') ?? null, ...withChildren(values) }),
   resultTexts: {
     succeeded: '✓ is marked as succeeded',
     cancelled: "was cancelled and can't be marked as succeeded",
@@ -131,7 +135,12 @@ const markSucceeded: Change = {
   changeMany: (jobs, filter, options, values) => {
     const { group: _, ...onlyIf } = filter;
     return changeOneByOne(jobs, filter, options, async (scoped, id) => {
-      const markOptions = { resultRef: values.text('result') ?? null, ...actorOf(options), onlyIf };
+      const markOptions = {
+        resultRef: values.text('result') ?? null,
+        ...actorOf(options),
+        ...withChildren(values),
+        onlyIf,
+      };
       return (await scoped.markSucceeded(id, markOptions)) === 'succeeded';
     });
   },

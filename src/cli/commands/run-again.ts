@@ -52,7 +52,7 @@ function resultText({ scope, recurringId }: JobSnapshot, { answer, copy, holder 
     case 'not_succeeded':
       return "didn't succeed: use `resurrect`. --force makes a copy, but then both can run";
     case 'parents_not_succeeded':
-      return "depends on jobs that haven't succeeded: retry those with --children";
+      return "depends on jobs that haven't succeeded: retry those first";
     case 'interrupted':
       return 'was interrupted: use `resurrect` or `mark-succeeded`';
     case 'recurring':

@@ -27,7 +27,7 @@ export const audit = group('The audit trail and statistics', [
 
   fact('nothing is noted of a call that says of nobody, or changes nothing', async on => {
     const job = keyOf(await aJobIn(on, 'failed'));
-    await on.store.cancel(job, { actor: 'ann' });
+    await on.store.runNow(job, { actor: 'ann' });
     await on.store.resurrect(job, {});
     await on.store.resurrect(job, { actor: 'ann' });
     await on.store.purge([job], ['failed'], { actor: 'ann' });

@@ -109,7 +109,7 @@ async function snapshotsOf(on: FactContext, keys: readonly JobKey[]): Promise<un
   return mapInOrder(keys.slice(0, -1), async key => {
     const attempts = await on.store.attempts(key);
     return {
-      job: { ...(await jobOf(on, key)), id: null, createdAt: null },
+      job: { ...(await jobOf(on, key)), id: null, idempotencyKey: null, createdAt: null },
       attempts: attempts.map(attempt => ({ ...attempt, id: null })),
     };
   });

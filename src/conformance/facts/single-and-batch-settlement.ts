@@ -59,7 +59,7 @@ async function snapshotsOf(on: FactContext, attempt: Attempt): Promise<unknown> 
   const { created: isKeyFree } = only(await on.store.submit([aSubmission({ uniqueKey: attempt.id })]));
 
   return {
-    job: { ...job, id: null, uniqueKey: null, createdAt: null },
+    job: { ...job, id: null, idempotencyKey: null, uniqueKey: null, createdAt: null },
     attempts: attempts.map(each => ({ ...each, id: null })),
     isKeyFree,
   };

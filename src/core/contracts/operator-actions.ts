@@ -23,6 +23,7 @@ export type StoreCancelAnswer = CancelAnswer | 'withdrawn';
  * - `awaiting`: it will run again when its parents have succeeded.
  * - `parents_not_succeeded`: a parent failed or was cancelled, so retry that first. Or a parent was deleted without
  *   having succeeded.
+ * - `duplicate`: another unfinished job has its `dedupe` key, so nothing was changed. `listByKey()` finds that job.
  * - `no_starts_left`: all attempts are used. Call `resurrect()`.
  * - `not_finished`: the job is still active.
  * - `succeeded`: the job has succeeded, which is final. `runAgain()` runs a copy.
@@ -30,6 +31,7 @@ export type StoreCancelAnswer = CancelAnswer | 'withdrawn';
 export type RetryAnswer =
   | 'queued'
   | 'awaiting'
+  | 'duplicate'
   | 'no_starts_left'
   | 'not_finished'
   | 'succeeded'
@@ -107,7 +109,7 @@ export interface BulkChanges {
    * descendants that were cancelled with `cancelled_by_parent`. A descendant stays cancelled if it also depends on
    * another job that ended without succeeding, including one that was cancelled directly. If the job itself is active
    * or has succeeded, only the descendants are requeued. With `onlyIf`, they are requeued only if the job is. A
-   * descendant without attempts left stays as it is. One whose `nextRunAt` has passed is due now, and its `retryUntil`
+   * descendant without attempts left, or a `duplicate`, stays as it is. One whose `nextRunAt` has passed is due now, and its `retryUntil`
    * moves by the same time. If `how` has a `repair` and the job itself isn't requeued, nothing changes.
    */
   returnFamily(key: JobKey, how: FamilyReturn & Conditional & Deferral): Promise<FamilyAnswer>;

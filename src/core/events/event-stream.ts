@@ -294,12 +294,6 @@ function logEvent(logger: Logger, event: JobsEvent): void {
     }
     case 'loop_recovered':
       return logger.info({ event: `${event.loop}_recovered` }, `${event.loop} recovered`);
-    case 'children_left_cancelled':
-      return logger.warn(
-        { ...event },
-        'a job was retried or marked as succeeded, but its cancelled children stay cancelled; ' +
-          '`retry(id, { children: true })` requeues them',
-      );
     case 'jobs_purged':
       return logger.info({ ...event }, 'finished jobs were deleted by an operator');
     case 'dead_letters_purged':

@@ -50,11 +50,6 @@ export interface EventFields {
     readonly repaired: boolean;
     readonly actor: string | null;
   };
-  /**
-   * A job was retried, resurrected or marked as succeeded without its children. `children` counts those that were
-   * cancelled because of a parent and stay cancelled. `retry(id, { children: true })` requeues them.
-   */
-  readonly children_left_cancelled: JobKey & { readonly children: number };
   /** An operator marked a failed or interrupted job as succeeded. */
   readonly job_marked_succeeded: JobKey & { readonly resultRef: string | null; readonly actor: string | null };
   /** A signal was committed. `name` is that of the job's definition. Events never contain a signal's value. */

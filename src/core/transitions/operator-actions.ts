@@ -41,7 +41,7 @@ import {
  */
 export interface OperatorAction<Result> {
   readonly options: DoneBy & Conditional & Redo;
-  /** Whether `decide` reads `context.parents` and `context.compensation`, so that the store must load them. */
+  /** Whether `decide` reads the optional fields of its context, so that the store must load them. */
   readonly isRequeue?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
@@ -159,7 +159,8 @@ export type RequeueOptions = FamilyReturn & Conditional & Redo & Deferral & { re
 /**
  * Requeues a finished job with its remaining attempts (retry, `rest`) or with a full set (resurrect, `fresh`), and
  * clears the outcome of its last run. It becomes `awaiting` if a parent may still succeed, and stays unchanged if a
- * parent failed, was cancelled or was deleted. After its `onCancel`, it needs `redo`.
+ * parent failed, was cancelled or was deleted, or if another job holds its `dedupe` key. After its `onCancel`, it
+ * needs `redo`.
  */
 export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
   return {
@@ -242,7 +243,7 @@ export function needsRootRequeued(options: RequeueOptions): boolean {
 
 function requeued(
   job: JobRecord,
-  { parents }: TransitionContext,
+  { parents, dedupeKey }: TransitionContext,
   options: FamilyReturn,
   changes: JobPatch,
 ): Transition<RetryAnswer> {
@@ -258,10 +259,14 @@ function requeued(
   if (parents === 'dead') {
     return { result: 'parents_not_succeeded' };
   }
+  if (dedupeKey?.isHeld) {
+    return { result: 'duplicate' };
+  }
 
   const state = parents === 'ready' ? 'queued' : 'awaiting';
   const budget = options.budget === 'fresh' && freshBudget(job);
-  return { result: state, job: { state, ...changes, ...budget, ...noOutcome, ...changedBy(options) } };
+  const key = dedupeKey && { heldKey: dedupeKey.hash };
+  return { result: state, job: { state, ...changes, ...budget, ...key, ...noOutcome, ...changedBy(options) } };
 }
 
 function freshBudget({ attemptCount, maxAttempts }: JobRecord): JobPatch {

@@ -45,7 +45,7 @@ export type JobPatch = Partial<
   Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt' | 'limitKey'> & {
     readonly executorId: null;
     readonly startedAt: null;
-    /** Null frees the job's unique key. Only a merge sets one. */
+    /** Null frees the job's unique key. Only a merge or a retry sets one. */
     readonly heldKey: string | null;
     readonly priority: number;
     readonly payloadOverride: string;
@@ -85,6 +85,8 @@ export interface TransitionContext {
   readonly parents?: ParentsState | undefined;
   /** The cancel job (`onCancel`) of a cancelled job, if it has had one. Read under the same condition. */
   readonly compensation?: Compensation | undefined;
+  /** The job's `dedupe` key, if it has one, and whether any job holds it. Read under the same condition. */
+  readonly dedupeKey?: { readonly hash: string; readonly isHeld: boolean } | undefined;
 }
 
 export const noProgress = { progress: 0, progressMessage: null } as const;

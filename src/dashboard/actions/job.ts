@@ -13,13 +13,16 @@ export const compensatedNotice = warningNotice(
   'Nothing was changed, because the workflow’s onCancel job may have undone its steps. Make a copy or, when that job has succeeded, select every undone step to redo.',
 );
 
+export const duplicateNotice = warningNotice(
+  'Another job has its dedupe key, so nothing was changed. Cancel one of them.',
+);
+
 const requeueNotices = {
+  duplicate: duplicateNotice,
   queued: successNotice('The job was requeued.'),
   awaiting: successNotice('The job will run again when its parent jobs have succeeded.'),
   succeeded: warningNotice('The job has already succeeded. Nothing was changed.'),
-  parents_not_succeeded: warningNotice(
-    'A parent job failed or was cancelled. Retry the parent, including its dependent jobs.',
-  ),
+  parents_not_succeeded: warningNotice('A parent job failed or was cancelled. Retry the parent.'),
   not_finished: unfinished,
   not_found: notFound,
 } as const;
@@ -37,7 +40,7 @@ export const retry = jobAction('retry', {
 });
 
 async function requeue(jobs: Control, id: string, form: URLSearchParams, actor: string) {
-  const options = { actor, children: form.get('children') === 'yes' };
+  const options = { actor, children: form.get('children') !== 'no' };
   const keepsBudget = form.get('budget') === 'rest';
   if (!form.has('redo')) {
     return keepsBudget ? jobs.retry(id, options) : jobs.resurrect(id, options);
@@ -97,9 +100,7 @@ export const cancel = jobAction('cancel', {
 
 export const markSucceeded = jobAction('mark-succeeded', {
   notices: {
-    succeeded: successNotice(
-      'The job was marked as succeeded. Dependent jobs that are still awaiting it can start; cancelled ones stay cancelled until you retry them.',
-    ),
+    succeeded: successNotice('The job was marked as succeeded. Its dependent jobs can start.'),
     cancelled: warningNotice('The job was cancelled and can’t be marked as succeeded.'),
     not_finished: unfinished,
     not_found: notFound,

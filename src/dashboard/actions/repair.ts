@@ -14,13 +14,13 @@ import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import { redacted, withoutSecrets } from '../../admin/operator/redaction/secrets.ts';
 import { restored } from './restore-secrets.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
-import { compensatedNotice } from './job.ts';
+import { compensatedNotice, duplicateNotice } from './job.ts';
 
 /**
  * Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes.
  *
- * A waiting job is edited with one `repair()` statement. Cancelling and resurrecting it would release the unique keys
- * of the job and its children, and a crash in between would leave them cancelled.
+ * A waiting job is edited with one `repair()` statement. If it were cancelled and resurrected, a crash in between would
+ * leave it cancelled.
  */
 export const repair: Action = {
   notices: {
@@ -32,6 +32,7 @@ export const repair: Action = {
     not_waiting: warningNotice('The job has just started or finished. Nothing was changed.'),
     not_finished: warningNotice('The job is running. Cancel it first, and wait until it has stopped.'),
     compensated: compensatedNotice,
+    duplicate: duplicateNotice,
     not_found: warningNotice('The job no longer exists.'),
   },
   run: async (context, form) => {
@@ -60,7 +61,7 @@ export const repair: Action = {
     const result =
       job.finishedAt === null
         ? await jobs.repair(id, { ...changes, actor })
-        : await jobs.resurrect(id, { ...changes, actor, children: true }).catch(asCompensated);
+        : await jobs.resurrect(id, { ...changes, actor }).catch(asCompensated);
 
     return { to: { page: 'job', scope, id }, code: `repair.${result}` };
   },

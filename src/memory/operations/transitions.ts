@@ -15,6 +15,7 @@ import {
   type CancelJobOptions,
   type Compensation,
 } from '../../core/job/cancel-job.ts';
+import { dedupeHashOf } from '../../core/job/dedupe.ts';
 import type { JobFailure } from '../../core/job/failure-job.ts';
 import { isFinished, type JobState } from '../../core/job/states.ts';
 import { isTooLate } from '../../core/job/expiry.ts';
@@ -104,7 +105,9 @@ function applyAction<Result>(
 
   const now = clock.now();
   const compensation = compensationOf(database, stored);
-  const transition = decide(stored, { now, parents: parentsStateOf(database, stored), compensation });
+  const hash = dedupeHashOf(stored);
+  const dedupeKey = hash === null ? undefined : { hash, isHeld: database.jobs.holderOf(hash) !== undefined };
+  const transition = decide(stored, { now, parents: parentsStateOf(database, stored), compensation, dedupeKey });
   const { result, job } = withFailureJob(database, stored, transition, clock);
   if (job !== undefined) {
     writeJob(database, stored, job, now, onFinish);

@@ -61,7 +61,7 @@ export interface StoredJob extends JobKey, StoredOptions, LimitKeys {
   readonly dedupe?: Dedupe;
   /**
    * Scope and `uniqueKey` as one string, or the hash of its `dedupe` key, while the job holds that key. Null once the
-   * job has finished; a retry doesn't reacquire it.
+   * job has finished.
    */
   readonly heldKey: string | null;
   readonly metadata: Readonly<Record<string, string>>;

@@ -85,11 +85,10 @@ export function violationsOf(context: Context): string[] {
   });
 }
 
-/** A retried job runs without its key. */
 export function jobsOfDedupeKey({ job }: Entry, ledger: Ledger): Entry[] {
-  return ledger.stored.filter(({ first, isActive, isRetried }) => {
+  return ledger.stored.filter(({ first, isActive }) => {
     const hasKey = job?.dedupe !== undefined && first.dedupe?.key === job.dedupe.key;
-    return hasKey && isActive && !isRetried && first.scope === job.scope && first.name === job.name;
+    return hasKey && isActive && first.scope === job.scope && first.name === job.name;
   });
 }
 

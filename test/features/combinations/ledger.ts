@@ -34,7 +34,6 @@ export class Entry {
   readonly signals: Array<number | null> = [];
   /** How many of them its handler has got. */
   signalsRead = 0;
-  isRetried = false;
   hasResult = false;
   stepRuns = 0;
   readonly features = new Set<(typeof features)[number]>();
@@ -105,7 +104,6 @@ export class Ledger {
       entry.isBetweenSteps =
         last !== undefined && (entry.job!.failureReason !== null || ['snoozed', 'interrupted'].includes(last.state));
     }
-    this.stored.forEach(entry => (entry.isRetried ||= entry.isActive && entry.before?.finishedAt != null));
 
     for (const entry of this.stored.filter(({ isNew }) => isNew)) {
       entry.first = (await store.details(entry.key))!;

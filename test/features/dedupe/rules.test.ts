@@ -190,17 +190,30 @@ forEachStore(queue => {
       });
     });
 
-    test('a finished job is retried without its key', async () => {
+    test.each([active, waiting, replacing])(
+      'a failed job with %j is a duplicate while another has its key',
+      async dedupe => {
+        const q = queue();
+        const attempt = await q.running(1, dedupe);
+        await q.settle(ended(attempt, 'failed'));
+        await q.submit(2, dedupe);
+
+        expect(await q.jobs.retry(attempt.id)).toBe('duplicate');
+        expect(await q.jobs.deadLetters.resurrect({}, { limit: 'all' })).toEqual({ matched: 1, affected: 0 });
+
+        expect(await q.ofKey()).toEqual(['queued:2']);
+      },
+    );
+
+    test.each([waiting, replacing])('a new job with %j waits for a retried one', async dedupe => {
       const q = queue();
-      const attempt = await q.running(1, waiting);
+      const attempt = await q.running(1, dedupe);
       await q.settle(ended(attempt, 'failed'));
-      await q.submit(2, waiting);
 
       expect(await q.jobs.retry(attempt.id)).toBe('queued');
-      await q.submit(3, replacing);
+      await q.submit(2, dedupe);
 
-      expect(await q.ofKey()).toEqual(['queued:3']);
-      expect(await q.jobs.get(attempt.id)).toMatchObject({ state: 'queued' });
+      expect(await q.ofKey()).toEqual(['queued:1', 'awaiting:2']);
     });
 
     test('a cancelled job absorbs no later one', async () => {

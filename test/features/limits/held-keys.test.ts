@@ -173,9 +173,9 @@ forEachStore(queue => {
 
     test('is freed by cancelAll() only if that asks for interrupted jobs', async () => {
       await held();
-      const cancel = (filter: object) => queue.jobs.admin.cancelAll({ ids: ['a1'], ...filter }, { limit: 'all' });
+      const cancel = (filter: object) => queue.jobs.admin.cancelAll(filter, { limit: 'all' });
 
-      expect(await cancel({})).toMatchObject({ affected: 0 });
+      expect(await cancel({ reasons: ['attempts_exhausted'] })).toMatchObject({ affected: 0 });
       expect(await cancel({ states: ['interrupted'] })).toMatchObject({ affected: 1 });
       expect(await run(outage)).toEqual(['a2']);
     });

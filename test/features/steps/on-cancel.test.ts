@@ -89,12 +89,9 @@ forEachStore(world => {
     ]);
   });
 
-  test.each<[string, (job: Booking) => Promise<void>]>([
-    ['has succeeded', async () => {}],
-    ['has failed', async () => fail(new PermanentError('declined'))],
-  ])('a workflow that %s gets no cancel job', async (_, handler) => {
+  test('a workflow that has succeeded gets no cancel job', async () => {
     await submit();
-    await run(handler);
+    await run(async () => {});
 
     expect(await world.jobs.cancel('j')).toBe('finished');
     expect(await cancelJobs()).toEqual([]);

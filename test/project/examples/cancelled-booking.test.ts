@@ -77,13 +77,7 @@ async function bookingsOf(world: StepWorld, isLate = (_: string) => false, undoe
     { jobs, defineJob, defineWorkflow, defineMessage, messageHandler, PermanentError, Payment, giveUp, ...systems },
     '{ booking, handlers: [handleBooking, handleRoom, handleUndo], withdrawn: bookingWithdrawn, withdraw }',
   );
-  const handleGiveUp = jobs.handler(giveUp, job =>
-    job.transactional(async em => {
-      if ((await jobs.in(em).cancel(job.failure!.id)) !== 'finished') return;
-      await jobs.in(em).resurrect(job.failure!.id);
-      await jobs.in(em).cancel(job.failure!.id);
-    }),
-  );
+  const handleGiveUp = jobs.handler(giveUp, async job => void (await jobs.cancel(job.failure!.id)));
   const unfinished = async () => (await jobs.admin.list({ states: ['awaiting', 'queued', 'running'] })).jobs;
 
   return {
@@ -231,7 +225,7 @@ forEachDatabase(world => {
     await expect(world.jobs.resurrect('b-1')).rejects.toThrow('redo');
   });
 
-  test("a failure job that resurrects and cancels the booking undoes it, and it can't be retried", async () => {
+  test("a failure job that cancels the booking undoes it, and it can't be retried", async () => {
     const hotel = await bookingsOf(world, undefined, true);
     hotel.refused.add('charge :b-1');
     await hotel.book('b-1', ['101']);

@@ -63,7 +63,7 @@ export function jobButtons(
   ];
 }
 
-/** The retry button, with options where they apply: include dependent jobs, use only the remaining attempts, redo steps. */
+/** The retry button, with options where they apply: leave out dependent jobs, use only the remaining attempts, redo steps. */
 function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFamily, steps: StepList): Content {
   const children = jobs.filter(
     ({ id, failureReason }) => id !== job.id && failureReason === 'cancelled_by_parent',
@@ -81,7 +81,7 @@ function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFami
       access,
       action: 'retry',
       className: 'stack',
-      content: html` ${children > 0 && checkbox('children', 'yes', `Include the ${others} cancelled as a result`, true)}
+      content: html` ${children > 0 && checkbox('children', 'no', `Leave out the ${others} cancelled as a result`)}
         ${left > 0 && checkbox('budget', 'rest', `Use only the ${left} remaining ${left === 1 ? 'attempt' : 'attempts'}`)}
         ${steps.all.some(({ isStored }) => isStored) && redoFields(job, { ...steps, shown: steps.shown.filter(({ isStored }) => isStored) })}
         <button class="button primary">Retry</button>`,
@@ -240,7 +240,7 @@ const byState: Readonly<Record<JobState, Reasons>> = {
   awaiting: whileActive,
   queued: whileActive,
   running: { ...whileActive, repair: 'the job is running' },
-  failed: whenFinished,
+  failed: {},
   interrupted: { 'run-again': 'retry the job, or mark it as succeeded' },
   cancelled: { ...whenFinished, 'mark-succeeded': 'the job was cancelled' },
   succeeded: {
