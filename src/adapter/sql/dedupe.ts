@@ -1,5 +1,8 @@
+import type { Micros } from '../../core/basics/clock.ts';
+import { expiryCutoff, type Expiry } from '../../core/job/expiry.ts';
+import type { Urgency } from '../../core/transitions/merge.ts';
 import { hasState } from './conditions.ts';
-import { snapshotColumns, type JobKeyRow, type SnapshotRow } from './job-row.ts';
+import { snapshotColumns, type JobKeyRow, type RowKey, type SnapshotRow } from './job-row.ts';
 import { list, Raw, sql, type Command, type Run, type Selected, type Statement } from './statement.ts';
 import { columnsOf, type Flag } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -73,6 +76,35 @@ export function holdersOfKeys(t: Tables, hashes: readonly string[]) {
     select ${mergedColumns}, ${columnsOf('job', ['unique_hash'], 'j')} from ${t.job} j ${t.syntax.useIndex('durable_job_unique')}
     where j.unique_hash in (${list(hashes)})
   `;
+}
+
+/** Makes a job that hasn't started at least this urgent. MySQL assigns in order, so the deadline comes before the due time. */
+export function raiseJob(t: Tables, [scopeHash, id]: RowKey, { priority, nextRunAt }: Urgency): Command {
+  return t.syntax.update({
+    table: t.job,
+    key: ['scope_hash', 'id'],
+    set: {
+      priority: sql`case when priority < ${priority} then ${priority} else priority end`,
+      retry_until: sql`case when next_run_at > ${nextRunAt} then retry_until - next_run_at + ${nextRunAt} else retry_until end`,
+      next_run_at: sql`case when next_run_at > ${nextRunAt} then ${nextRunAt} else next_run_at end`,
+      revision: sql`revision + 1`,
+    },
+    where: sql`scope_hash = ${scopeHash} and id = ${id} and (attempt_count = 0 and finished_at is null) is true`,
+  });
+}
+
+/** Takes its key from a job that is too late to start. */
+export function releaseLateHolder(t: Tables, [scopeHash, id]: RowKey, expiry: Expiry, now: Micros): Command {
+  return t.syntax.update({
+    table: t.job,
+    key: ['scope_hash', 'id'],
+    set: { unique_hash: sql`null`, revision: sql`revision + 1` },
+    where: sql`
+      scope_hash = ${scopeHash} and id = ${id} and (
+        state = 'queued' and next_run_at < ${expiryCutoff(expiry, now)} ${expiry.hasSteps ? sql`and attempt_count = 0` : sql``}
+      ) is true
+    `,
+  });
 }
 
 /**

@@ -16,7 +16,7 @@ import {
   isRowRejected,
   isUniqueViolation,
 } from '../sql/database-errors.ts';
-import { awaitedKeys, holdersOfKeys, unmergedKeys, type MergedJobRow } from '../sql/dedupe.ts';
+import { awaitedKeys, holdersOfKeys, raiseJob, unmergedKeys, type MergedJobRow } from '../sql/dedupe.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { patchBatch } from '../sql/job-patch.ts';
 import { numberOrNull, rowKey, type JobKeyRow, type RowKey } from '../sql/job-row.ts';
@@ -147,9 +147,10 @@ export class Merges {
 
     emitResolved?.(merges.flatMap(resolvedBy));
     const lanes = dueLanesOf(
-      merges.flatMap(({ survivor, patch }) =>
-        patch === undefined ? [] : { ...survivor, state: patch.state, nextRunAt: dateOf(patch.nextRunAt) },
-      ),
+      merges.flatMap(({ survivor, patch, raise }) => {
+        const changes = patch ?? raise;
+        return changes === undefined ? [] : { ...survivor, ...changes, nextRunAt: dateOf(changes.nextRunAt) };
+      }),
     );
     if (lanes.length > 0) {
       hints.send(dueHint(lanes));
@@ -172,7 +173,6 @@ const maxRounds = 5;
 const maxDeleted = 1000;
 
 interface MergedRow extends MergedJob, EventJob {
-  readonly priority: number;
   readonly row: MergedJobRow;
 }
 
@@ -233,6 +233,11 @@ async function apply(transaction: Transaction, merges: ReadonlyArray<Merge<Merge
   ];
   if (refused !== undefined) {
     throw new UpdateRefusedError({ scope: refused.scope, id: refused.id });
+  }
+
+  const { run, tables } = transaction;
+  for (const { survivor, raise } of merges) {
+    if (raise !== undefined) await run(raiseJob(tables, [survivor.row.scope_hash, survivor.id], raise));
   }
 }
 

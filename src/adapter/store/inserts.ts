@@ -1,4 +1,4 @@
-import type { CreationClock, Micros } from '../../core/basics/clock.ts';
+import { dateOf, microsOf, type CreationClock, type Micros } from '../../core/basics/clock.ts';
 import { InsertRefusedError, ParentNotFoundError } from '../../core/basics/errors.ts';
 import { keyText } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
@@ -10,11 +10,14 @@ import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
 import {
   assertSameRequest,
   creationTimeOf,
+  expiryOfHolder,
   orderedKeysOf,
   parentsByKey,
   refuseCircle,
   type RequestFields,
 } from '../../core/rules/insert-rules.ts';
+import { raiseBy } from '../../core/transitions/merge.ts';
+import { raiseJob, releaseLateHolder } from '../sql/dedupe.ts';
 import { insertDependencies, missingParents } from '../sql/dependencies.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import {
@@ -52,6 +55,8 @@ export async function insertOrGet(
     readonly recurringIdOf?: (submission: Submission) => string;
     /** Wraps each insert of jobs that have unique keys, with the hashes of those keys. */
     readonly inTurn?: <T>(hashes: readonly string[], insert: () => Promise<T>) => Promise<T>;
+    /** Called with each job that a duplicate has made more urgent, so that executors are notified. Without it, none is. */
+    readonly onRaised?: (job: JobSnapshot) => void;
   },
   submissions: readonly Submission[],
   clock: CreationClock,
@@ -66,10 +71,13 @@ export async function insertOrGet(
 
   try {
     for (const chunk of insertsOf(distinct)) {
-      await storeChunk(to, chunk);
+      await storeChunk(to, chunk, clock);
     }
     if (distinct.some(isNewChild)) {
       await waitForParents(to, distinct, clock);
+    }
+    if (to.onRaised !== undefined && distinct.some(isDuplicate)) {
+      await raiseHolders(to, distinct, clock.now());
     }
   } catch (error) {
     await undoInserts(to, distinct);
@@ -110,11 +118,19 @@ function deduplicate(
   return items;
 }
 
-async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
+async function storeChunk(to: Target, chunk: readonly Item[], clock: CreationClock): Promise<void> {
   if (to.dialect.readStored !== undefined) {
     await findRepeated({ ...to, run: to.read ?? to.run }, chunk.filter(mayExist));
   }
 
+  await insertPending(to, chunk);
+  if (chunk.some(isDuplicate)) {
+    await releaseLateHolders(to, chunk, clock.now());
+    await insertPending(to, chunk);
+  }
+}
+
+async function insertPending(to: Target, chunk: readonly Item[]): Promise<void> {
   for (let round = 1; chunk.some(isPending); round++) {
     await insert(to, chunk.filter(isPending));
     if (chunk.some(isPending)) {
@@ -124,6 +140,37 @@ async function storeChunk(to: Target, chunk: readonly Item[]): Promise<void> {
     const refused = chunk.find(isPending);
     if (refused !== undefined && round === maxRounds) {
       throw new InsertRefusedError({ scope: refused.submission.scope, id: refused.submission.id });
+    }
+  }
+}
+
+/** Makes the items pending again whose key is held by a job that is going to expire. */
+async function releaseLateHolders({ run, tables }: Target, items: readonly Item[], now: Micros): Promise<void> {
+  for (const item of items.filter(isDuplicate)) {
+    const { job } = item.result!;
+    const expiry = expiryOfHolder(item.submission, { ...job, nextRunAt: microsOf(job.nextRunAt) }, now);
+    if (expiry !== undefined) {
+      await run(releaseLateHolder(tables, [item.row.scope_hash, job.id], expiry, now));
+      item.result = null;
+    }
+  }
+}
+
+/** Gives waiting jobs the priority and due time of more urgent duplicates. Other duplicates cost no statement or lock. */
+async function raiseHolders({ run, tables, onRaised }: Target, items: readonly Item[], now: Micros): Promise<void> {
+  for (const ofJob of Map.groupBy(items.toSorted(byLockOrder), ({ result }) => keyText(result!.job)).values()) {
+    const [{ row, result }, duplicates] = [ofJob[0]!, ofJob.filter(isDuplicate).map(item => item.submission)];
+    const raise = raiseBy(duplicates, result!.job, now);
+    if (raise !== undefined && (await run(raiseJob(tables, [row.scope_hash, result!.job.id], raise))).length > 0) {
+      const { revision } = result!.job;
+      const job = Object.freeze({
+        ...result!.job,
+        ...raise,
+        nextRunAt: dateOf(raise.nextRunAt),
+        revision: revision + 1,
+      });
+      ofJob.forEach(item => (item.result = { ...item.result!, job }));
+      onRaised!(job);
     }
   }
 }
@@ -336,6 +383,10 @@ interface Source {
 
 function isPending(item: Item): boolean {
   return item.result === null;
+}
+
+function isDuplicate({ result }: Item): boolean {
+  return result?.matched === 'uniqueKey';
 }
 
 function mayExist({ submission, row }: Item): boolean {

@@ -36,7 +36,12 @@ export function expiryFields(expiresAfter: Duration | undefined, hasSteps: boole
   return { [expiryField]: Object.freeze({ afterMs: Math.round(afterMs), hasSteps }) };
 }
 
-/** Undefined if the definition has no `expiresAfter`. */
+/** Lets `expiryOf()` read the expiry from an object, which neither stores nor shows it. */
+export function withExpiry<T extends object>(target: T, expiry: Expiry | undefined): T {
+  return expiry === undefined ? target : Object.defineProperty(target, expiryField, { value: expiry });
+}
+
+/** Takes a definition, or the `dedupe` of its submission. Undefined without `expiresAfter`. */
 export function expiryOf(definition: object): Expiry | undefined {
   return (definition as { readonly [expiryField]?: Expiry })[expiryField];
 }

@@ -34,6 +34,8 @@ export function enqueueWithSuccessors(
       // A merge would delete a second successor, whose id the caller may wait for, signal or add to a batch.
       const hash = dedupeHashOf(submission);
       const first = successors.get(hash) ?? (await successorOf(submission, results[index]!.job, listByKey));
+      // The merge deletes this job, and gives its priority and due time to the first.
+      if (first && isMoreUrgent(submission, first)) await enqueue([asWaiting(submission)]);
       answers[index] = first
         ? Object.freeze({ job: first, created: false, matched: 'uniqueKey' })
         : (await enqueue([asWaiting(submission)]))[0]!;
@@ -56,6 +58,10 @@ function isSuccessor(
   // The same payload stays a duplicate: a hook that stages the job for each change would otherwise loop forever.
   const isOwn = completing?.some(own => own.id === job.id && own.scope === job.scope && own.payload !== payload);
   return isOwn || job.cancelRequestedAt !== null;
+}
+
+function isMoreUrgent({ priority, notBefore }: Submission, job: JobSnapshot): boolean {
+  return priority > job.priority || (notBefore ?? job.createdAt) < job.nextRunAt;
 }
 
 async function successorOf(

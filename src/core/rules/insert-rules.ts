@@ -1,8 +1,10 @@
 import { InvalidSubmissionError, JobIdentityConflictError, type IdentityDifference } from '../basics/errors.ts';
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
+import { expiryOf, isTooLate, type Expiry } from '../job/expiry.ts';
 import { orderedKeyOf, type LimitKeys } from '../job/limit.ts';
 import type { Matched } from '../job/snapshot.ts';
+import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 
 /** The fields that must be equal for a submission to count as a repeat of the job stored under its scope and id. */
@@ -32,6 +34,19 @@ export function assertSameRequest(stored: RequestFields, submitted: Submission):
   if (differences.length > 0) {
     throw new JobIdentityConflictError({ scope: submitted.scope, id: submitted.id }, differences);
   }
+}
+
+/**
+ * The expiry by which the holder of a job's `dedupe` key is too late to start, if it is. Such a holder gives up its key,
+ * but stays queued: only an executor knows the failure job that its expiry needs.
+ */
+export function expiryOfHolder(
+  { dedupe }: Pick<Submission, 'dedupe'>,
+  holder: { readonly state: JobState; readonly nextRunAt: Micros; readonly attemptCount: number },
+  now: Micros,
+): Expiry | undefined {
+  const expiry = dedupe && expiryOf(dedupe);
+  return expiry && holder.state === 'queued' && isTooLate(holder, expiry, now) ? expiry : undefined;
 }
 
 /** A submission, and the job that it created or matched. */

@@ -4,7 +4,7 @@ import type { ResolveAnswer } from '../../core/contracts/job-store.ts';
 import { resolvedBy } from '../../core/events/event-stream.ts';
 import { dedupeHashOf, isMergeable } from '../../core/job/dedupe.ts';
 import { isFinished } from '../../core/job/states.ts';
-import { mergeOf } from '../../core/transitions/merge.ts';
+import { mergeOf, shiftedDeadline, type Urgency } from '../../core/transitions/merge.ts';
 import { withoutWait, type ParentsState } from '../../core/transitions/transition.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import type { StoredJob } from '../tables/rows.ts';
@@ -103,7 +103,7 @@ export function mergeKeyOf(
   }
 
   const merge = mergeOf(awaiting, database.jobs.holderOf(hash), now);
-  const { survivor, patch, duplicates, replacedHolder } = merge;
+  const { survivor, patch, raise, duplicates, replacedHolder } = merge;
   duplicates.concat(replacedHolder ?? []).forEach(deleted => {
     database.deleteJob(deleted);
     wakeOwnersOf(database, deleted, now);
@@ -111,7 +111,12 @@ export function mergeKeyOf(
   if (patch !== undefined) {
     database.jobs.update(survivor, { ...patch, heldKey: patch.state === 'queued' ? hash : null });
   }
+  raiseJob(database, survivor, raise);
   database.noteMerged(resolvedBy(merge));
+}
+
+export function raiseJob({ jobs }: MemoryDatabase, job: StoredJob, raise: Urgency | undefined): void {
+  if (raise !== undefined) jobs.update(job, { ...raise, retryUntil: shiftedDeadline(job, raise.nextRunAt) });
 }
 
 /** Makes a job due. A running job may be about to suspend, and its snooze then keeps this time. */

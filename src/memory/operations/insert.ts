@@ -4,20 +4,22 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/option-checks.ts';
 import type { Matched, StageResult } from '../../core/job/snapshot.ts';
-import { holdingStates } from '../../core/job/states.ts';
+import { holdingStates, isFinished } from '../../core/job/states.ts';
 import type { Submission } from '../../core/job/submission.ts';
 import {
   assertSameRequest,
   creationTimeOf,
+  expiryOfHolder,
   isOrdered,
   parentsByKey,
   refuseCircle,
   type RequestFields,
 } from '../../core/rules/insert-rules.ts';
+import { raiseBy } from '../../core/transitions/merge.ts';
 import { keyOf } from '../tables/table.ts';
 import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { heldKeyOf, newJob, snapshotOf, type StoredJob } from '../tables/rows.ts';
-import { mergeKeyOf, resolveJobs } from './continuations.ts';
+import { mergeKeyOf, raiseJob, resolveJobs } from './continuations.ts';
 
 /**
  * Inserts jobs and then merges them. As with a database, the results show the jobs before the merge.
@@ -30,7 +32,9 @@ export function submitJobs(
   clock: CreationClock,
   onInserted: (results: readonly StageResult[]) => void = () => {},
 ): StageResult[] {
-  const results = database.atomically(() => insertOrGet(database, submissions, clock, null));
+  const results = database.atomically(() =>
+    raiseHolders(database, submissions, insertOrGet(database, submissions, clock, null), clock.now()),
+  );
   onInserted(results);
 
   const mergeable = submissions.filter(isMergeable);
@@ -71,6 +75,42 @@ export function insertOrGet(
   );
 }
 
+/** Gives waiting jobs the priority and due time of more urgent duplicates, and returns the results with those. */
+export function raiseHolders(
+  database: MemoryDatabase,
+  submissions: readonly Submission[],
+  results: readonly StageResult[],
+  now: Micros,
+): StageResult[] {
+  for (const [index, { job, matched }] of results.entries()) {
+    const holder = matched === 'uniqueKey' ? database.jobs.get(job) : undefined;
+    if (holder !== undefined && !isFinished(holder.state)) {
+      raiseJob(database, holder, raiseBy([submissions[index]!], snapshotOf(holder), now));
+    }
+  }
+
+  return results.map(result => {
+    const job = database.jobs.get(result.job);
+    return job && job.revision !== result.job.revision ? Object.freeze({ ...result, job: snapshotOf(job) }) : result;
+  });
+}
+
+/** The job that holds the key of a new one. A job that is going to expire gives the key up instead. */
+export function holderFor(
+  { jobs }: MemoryDatabase,
+  job: Pick<Submission, 'dedupe'>,
+  heldKey: string | null,
+  now: Micros,
+): StoredJob | undefined {
+  const holder = heldKey === null ? undefined : jobs.holderOf(heldKey);
+  if (holder === undefined || expiryOfHolder(job, holder, now) === undefined) {
+    return holder;
+  }
+
+  jobs.update(holder, { heldKey: null });
+  return undefined;
+}
+
 /** The creation time of the newest unfinished or interrupted job of each limit key, if a submission needs it. */
 export function newestOfKeys({ jobs }: MemoryDatabase, submissions: readonly Submission[]): Map<string, Micros> {
   const newest = new Map<string, Micros>();
@@ -103,8 +143,7 @@ function insertOrMatch(
     return { key: stored, matched: 'identity' };
   }
 
-  const heldKey = heldKeyOf(submission);
-  const holder = heldKey === null ? undefined : database.jobs.holderOf(heldKey);
+  const holder = holderFor(database, submission, heldKeyOf(submission), clock.now());
   if (holder !== undefined) {
     return { key: holder, matched: 'uniqueKey' };
   }

@@ -6,7 +6,7 @@ import type { MemoryDatabase } from '../tables/memory-database.ts';
 import { heldKeyOf, type StoredJob } from '../tables/rows.ts';
 import { keyOf } from '../tables/table.ts';
 import { mergeKeyOf, resolveJobs } from './continuations.ts';
-import { insertOrGet } from './insert.ts';
+import { holderFor, insertOrGet, raiseHolders } from './insert.ts';
 
 /**
  * Works out what the submissions insert after the `earlier` jobs of their transaction, and changes nothing.
@@ -23,16 +23,16 @@ export function stageJobs(
   const mayMeetAny = submissions.some(each => heldKeyOf(each) !== null || each.after.length > 0);
   const keys = new Set(submissions.map(keyOf));
 
-  return withJobs(database, mayMeetAny ? earlier : earlier.filter(job => keys.has(keyOf(job))), () => {
-    const results = insertOrGet(database, submissions, clock, null);
+  return withJobs(database, mayMeetAny ? earlier : earlier.filter(job => keys.has(keyOf(job))), clock.now(), () => {
+    const results = raiseHolders(database, submissions, insertOrGet(database, submissions, clock, null), clock.now());
     return { results, jobs: results.flatMap(({ job, created }) => (created ? database.jobs.get(job)! : [])) };
   });
 }
 
 /** Runs `read` as if the jobs were committed. */
-export function withJobs<T>(database: MemoryDatabase, jobs: readonly StoredJob[], read: () => T): T {
+export function withJobs<T>(database: MemoryDatabase, jobs: readonly StoredJob[], now: Micros, read: () => T): T {
   return database.tentatively(() => {
-    insertNew(database, jobs);
+    insertNew(database, jobs, now);
     return read();
   });
 }
@@ -44,7 +44,7 @@ export function commitJobs(
   now: Micros,
   onInserted: (inserted: readonly StoredJob[]) => void,
 ): void {
-  const inserted = database.atomically(() => insertNew(database, jobs));
+  const inserted = database.atomically(() => insertNew(database, jobs, now));
   onInserted(inserted);
 
   database.atomically(() => {
@@ -54,9 +54,14 @@ export function commitJobs(
 }
 
 /** Skips a job whose id or key another caller has taken meanwhile. */
-function insertNew({ jobs: table }: MemoryDatabase, jobs: readonly StoredJob[]): StoredJob[] {
-  const inserted = jobs.filter(job => !table.get(job) && (job.heldKey === null || !table.holderOf(job.heldKey)));
-  inserted.forEach(job => table.insert(job));
+function insertNew(database: MemoryDatabase, jobs: readonly StoredJob[], now: Micros): StoredJob[] {
+  const inserted: StoredJob[] = [];
+  for (const job of jobs) {
+    if (!database.jobs.get(job) && !holderFor(database, job, job.heldKey, now)) {
+      database.jobs.insert(job);
+      inserted.push(job);
+    }
+  }
 
   return inserted;
 }
