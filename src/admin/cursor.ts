@@ -1,3 +1,4 @@
+import { isInstant } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { isObject } from '../core/basics/known-options.ts';
@@ -13,7 +14,7 @@ export function cursorOf({ createdAt, scope, id }: ListPosition): string {
 /** @throws InvalidOptionError for an invalid cursor */
 export function positionOf(cursor: string): ListPosition {
   const [createdAt, scope, id, ...rest] = decodeArray(cursor);
-  if (isInstant(createdAt) && isText(scope) && isText(id) && rest.length === 0) {
+  if (isMicros(createdAt) && isText(scope) && isText(id) && rest.length === 0) {
     return { createdAt, scope, id };
   }
 
@@ -50,7 +51,7 @@ export function searchCursorOf(
 /** @throws InvalidOptionError for an invalid cursor, or one from a different search */
 export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFilter): SearchPosition {
   const [name, at, createdAt, scopeHash, id, ...rest] = decodeArray(cursor);
-  if (isInstant(at) && isInstant(createdAt) && isText(scopeHash) && isText(id) && rest.length === 0) {
+  if (isMicros(at) && isMicros(createdAt) && isText(scopeHash) && isText(id) && rest.length === 0) {
     if (name === searchHash(order, filter)) {
       return { at, createdAt, scopeHash, id };
     }
@@ -60,12 +61,12 @@ export function searchPositionOf(cursor: string, order: JobOrder, filter: JobFil
 }
 
 /**
- * Hashes the order and filter, except Dates: a relative bound such as "since yesterday" is a different Date for each
+ * Hashes the order and filter, except times: a relative bound such as "since yesterday" is a different Date for each
  * page, and changing it skips no jobs.
  */
 function searchHash(order: JobOrder, filter: JobFilter): string {
   const conditions = Object.entries(filter)
-    .filter(([, value]) => value !== undefined && !(value instanceof Date))
+    .filter(([, value]) => value !== undefined && !isInstant(value))
     .map(([field, value]: [string, unknown]) => JSON.stringify([field, isObject(value) ? sorted(value) : value]));
 
   return sha256([order, ...conditions.sort()].join()).slice(0, 16);
@@ -80,7 +81,7 @@ function refused(cursor: string): InvalidOptionError {
   return new InvalidOptionError('cursor', 'be the `next` of a previous page of the same list', cursor);
 }
 
-function isInstant(value: unknown): value is number {
+function isMicros(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 

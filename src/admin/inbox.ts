@@ -1,4 +1,4 @@
-import type { Clock } from '../core/basics/clock.ts';
+import { asDate, type Clock, type Instant } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { refuseUnset } from '../core/basics/refuse-unset.ts';
@@ -276,7 +276,7 @@ function checkedFilter(filter: InternalFilter): InboxScope {
   checkedList('keys', areTexts ? keys.map(storable) : keys);
   Object.entries({ since, before }).forEach(([field, at]) => at !== undefined && checkedInstant(field, at));
 
-  const copyOf = (value: readonly string[] | Date) => ('length' in value ? [...value] : new Date(value));
+  const copyOf = (value: readonly string[] | Instant) => ('length' in value ? [...value] : asDate(value));
   const given = Object.entries({ consumers, names, ids, keys, since, before });
   const copy: InboxScope = Object.fromEntries(
     given.flatMap(([field, value]) => (value ? [[field, copyOf(value)]] : [])),

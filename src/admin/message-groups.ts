@@ -1,4 +1,4 @@
-import { dateOf } from '../core/basics/clock.ts';
+import { asDate, dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { isStorable } from '../core/basics/text.ts';
 import type {
@@ -104,7 +104,9 @@ export function scopeOfGroup(
     consumers: only(consumer, filter.consumers),
     names: only(name, filter.names),
     // The bound is exclusive, and `last` is truncated to milliseconds.
-    ...(!withLater && { before: new Date(Math.min(lastMs + 1, filter.before?.getTime() ?? Infinity)) }),
+    ...(!withLater && {
+      before: new Date(Math.min(lastMs + 1, filter.before ? asDate(filter.before).getTime() : Infinity)),
+    }),
     isMember: ({ error }) =>
       error === undefined || (error === null ? patternHash === null : isPattern(groupPattern(error))),
   };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-export { CreationClock } from '../core/basics/clock.ts';
+export { CreationClock, microsOf } from '../core/basics/clock.ts';
 export type { LogStore } from '../core/contracts/attempt-logs.ts';
 export type {
   Attempt,
@@ -122,7 +122,9 @@ export type {
   QueueClaimRequest,
   ResultSettlement,
   ResultStore,
+  SharedPrunePolicy,
   Store,
+  StoredExecutors,
   SubjectFilter,
 } from '../core/contracts/store.ts';
 export { EventStream } from '../core/events/event-stream.ts';

@@ -1,12 +1,5 @@
-import {
-  dateOf,
-  earliestInstant,
-  latestInstant,
-  microsOf,
-  microsOfMs,
-  type Micros,
-  type SettableClock,
-} from '../core/basics/clock.ts';
+import { checkedInstant } from '../core/job/option-checks.ts';
+import { dateOf, latestInstant, microsOfMs, type Instant, type SettableClock } from '../core/basics/clock.ts';
 import { parseJson } from '../core/input/parse-json.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
@@ -95,25 +88,22 @@ export class TestClock {
 
   /** Moves the clock forward. @throws InvalidOptionError */
   advance(by: Duration): void {
-    this.#set('by', this.#clock.now() + microsOfMs(durationMs(by, 'by')), by);
+    const now = this.#clock.now() + microsOfMs(durationMs(by, 'by'));
+    if (now > latestInstant) {
+      throw new InvalidOptionError('by', 'result in a valid Date from 1970 to 2255', by);
+    }
+
+    this.#clock.set(now);
   }
 
   /** Sets the clock to a time from 1970 to 2255. It may move backward. @throws InvalidOptionError */
-  set(to: Date): void {
-    this.#set('to', to instanceof Date ? microsOf(to) : NaN, to);
+  set(to: Instant): void {
+    this.#clock.set(checkedInstant('to', to));
   }
 
   /** Restores the instance's original clock. `testJobs`, `set` and `advance` freeze it again. */
   restore(): void {
     this.#clock.restore();
-  }
-
-  #set(option: string, now: Micros, given: unknown): void {
-    if (!(now >= earliestInstant && now <= latestInstant)) {
-      throw new InvalidOptionError(option, 'result in a valid Date from 1970 to 2255', given);
-    }
-
-    this.#clock.set(now);
   }
 }
 

@@ -69,6 +69,7 @@ forEachDriver(driver => {
       [{ keys: ['k1'], since: second(2) }, ['b']],
       [{ ids: ['a', 'b'], consumers: ['shipping'] }, ['b']],
       [{ since: second(2), before: second(4) }, ['c', 'b']],
+      [{ since: second(2).toTemporalInstant(), before: second(4).toTemporalInstant() }, ['c', 'b']],
       [{ keys: [] }, []],
       [{ ids: [] }, []],
     ])('the filter %j selects %j, also in bulk calls', async (filter, ids) => {

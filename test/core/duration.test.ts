@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { delayInMs, durationMs, type Duration } from '../../src/core/basics/duration.ts';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
+import { defineJob } from '../../src/core/job/define-job.ts';
 import { forSeeds, resultOrError } from '../support/property.ts';
 
 const hundredYearsMs = 36_525 * 86_400_000;
@@ -147,4 +148,37 @@ test.each<[Duration, number]>([
 
 test.each([-Infinity, NaN, '-5', '--5s', '-', null, -1n])('%p is not a delay', delay => {
   expect(() => delayInMs(delay as Duration, 'delay')).toThrow(InvalidOptionError);
+});
+
+test.each([
+  ['PT15M', 900_000],
+  ['P1W2DT3H4M5.0065S', 788_645_006.5],
+])('the `Temporal.Duration` %s is %d ms, and as a negative delay 0', (text, ms) => {
+  const duration = Temporal.Duration.from(text);
+
+  expect([durationMs(duration, 'delay'), delayInMs(duration.negated(), 'delay')]).toEqual([ms, 0]);
+  expect(() => durationMs(duration.negated(), 'delay')).toThrow(InvalidOptionError);
+});
+
+test.each<[string, unknown]>([
+  ['not a timestamp', Date.UTC(2027, 0, 1)],
+  ['have no months or years', Temporal.Duration.from('P1M')],
+  ['have no months or years', Temporal.Duration.from('-P1Y')],
+  ['toZonedDateTime', Temporal.PlainDateTime.from('2030-01-01T09:00')],
+  ['be milliseconds', Temporal.Instant.from('2030-01-01T09:00Z')],
+])('a refused delay says "%s": %s', (cause, value) => {
+  expect(() => delayInMs(value as Duration, 'delay')).toThrow(cause);
+});
+
+test('a very long duration is accepted with a unit, and 100 years also as a number', () => {
+  expect([durationMs('20000d', 'ttl'), durationMs(hundredYearsMs, 'ttl')]).toEqual([1_728_000_000_000, hundredYearsMs]);
+});
+
+test('a time without a zone, and a duration in place of an object of options, are refused', () => {
+  const remind = defineJob<null>()({ name: 'remind' });
+
+  expect(() => remind.create(null, { notBefore: Temporal.PlainDate.from('2030-01-01') as never })).toThrow(
+    expect.objectContaining({ field: 'notBefore', message: expect.stringContaining('without a time zone') }),
+  );
+  expect(() => remind.create(null, { retry: Temporal.Duration.from('PT1M') as never })).toThrow('be an object');
 });

@@ -1,4 +1,4 @@
-import { microsOf } from '../../core/basics/clock.ts';
+import { microsOf, type Instant } from '../../core/basics/clock.ts';
 import type {
   JobFilter,
   JobOrder,
@@ -266,7 +266,7 @@ function byDueTime<R>({ session: { read, tables }, statements, filter, matching 
 }
 
 /** Moves the cursor past the jobs that `dueAfter` excludes, so that a backlog of due jobs isn't scanned. */
-function startOf(cursor: SearchPosition | null, dueAfter: Date | undefined): SearchPosition | null {
+function startOf(cursor: SearchPosition | null, dueAfter: Instant | undefined): SearchPosition | null {
   if (dueAfter === undefined || (cursor !== null && cursor.at > microsOf(dueAfter))) {
     return cursor;
   }
@@ -368,7 +368,7 @@ function byEnd<R>({ session: { read, tables }, statements, filter, matching }: O
 const nothingElse = sql``;
 
 /** Builds the time ranges of a scan, clamped to the filter's bounds. */
-function rangesWithin(from: Date | undefined, before: Date | undefined, isAscending = false) {
+function rangesWithin(from: Instant | undefined, before: Instant | undefined, isAscending = false) {
   const earliest = from === undefined ? 0 : microsOf(from);
   const latest = before === undefined ? Number.MAX_SAFE_INTEGER : microsOf(before) - 1;
 

@@ -1,3 +1,4 @@
+import type { Instant } from '../../core/basics/clock.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import type { JobFilter } from '../../core/contracts/job-queries.ts';
@@ -140,7 +141,7 @@ export interface SingleJobs extends StepControl {
    *
    * @throws InvalidOptionError unless `at` is a valid Date
    */
-  reschedule(id: string, at: Date, options?: ActorOption): Promise<RescheduleAnswer>;
+  reschedule(id: string, at: Instant, options?: ActorOption): Promise<RescheduleAnswer>;
 
   /** Makes a delayed or retrying job due now. Returns `not_queued` if it is running, awaiting or finished. */
   runNow(id: string, options?: ActorOption & OnlyIfOption): Promise<RunNowAnswer>;
@@ -236,7 +237,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         return jobs.repair(keyOf(id), checkedRepair(checkKnown(options, knownRepairOptions)));
       });
     },
-    reschedule: (id: string, at: Date, options: ActorOption = {}) => {
+    reschedule: (id: string, at: Instant, options: ActorOption = {}) => {
       return withStores('reschedule()', async ({ jobs }) => {
         const key = keyOf(id);
         const { actor } = checkKnown(options, ['actor']);
@@ -302,7 +303,7 @@ export interface ChildrenOption {
 /** The options of `retry()`. */
 export interface RetryOptions extends ActorOption, ChildrenOption {
   /** The earliest start time. @default now */
-  readonly at?: Date;
+  readonly at?: Instant;
 }
 
 /** The options of `resurrect()`. */

@@ -1,4 +1,4 @@
-import { dateOf, microsOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
+import { dateOf, microsOf, microsOfMs, type Clock, type Micros, type Instant } from '../../core/basics/clock.ts';
 import { durationMs, type Duration } from '../../core/basics/duration.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
@@ -16,6 +16,7 @@ import type { QueueSettings } from '../../core/contracts/queue-store.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { isMessagingProblem } from '../../core/events/problems.ts';
+import { temporalTypeOf } from '../../core/basics/time-mistakes.ts';
 import { checkedInstant } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';
@@ -37,7 +38,7 @@ export interface OverviewOptions {
   /** How long an outgoing message may stay unsent, and a received one may be overdue for its retry. @default '5m' */
   readonly maxMessageLag?: Duration;
   /** Jobs and received messages that failed before this time aren't reported. @default 24 hours ago */
-  readonly failedSince?: Date;
+  readonly failedSince?: Instant;
 }
 
 /** The problems that need attention, with the executors, queued jobs and queue settings that they were derived from. */
@@ -287,8 +288,8 @@ function msOf(instant: Micros): number {
 }
 
 function maxLagMsOf(maxLag: OverviewOptions['maxLag']): Limits['maxLagMsOf'] {
-  if (typeof maxLag !== 'object' || maxLag === null) {
-    const ms = maxLag === undefined ? null : durationMs(maxLag, 'maxLag');
+  if (typeof maxLag !== 'object' || maxLag === null || temporalTypeOf(maxLag) !== '') {
+    const ms = maxLag === undefined ? null : durationMs(maxLag as Duration, 'maxLag');
     return () => ms;
   }
 

@@ -1,4 +1,4 @@
-import { dateOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
+import { dateOf, microsOfMs, type Clock, type Micros, type Instant } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { addCounts, noCounts, numbersOf } from '../../core/monitoring/attempt-counts.ts';
@@ -16,9 +16,9 @@ import type { Store } from '../../core/contracts/store.ts';
 /** The time range of `admin.statistics()`. */
 export interface StatisticsOptions {
   /** The start, rounded down to five minutes. @default three hours before `to` */
-  readonly from?: Date;
+  readonly from?: Instant;
   /** The end, at most eight days after `from`. @default now */
-  readonly to?: Date;
+  readonly to?: Instant;
 }
 
 const periodMs = 300_000;

@@ -1,3 +1,4 @@
+import { asDate } from '../../core/basics/clock.ts';
 import { isPreviewBound, type StartedReplay } from '../../core/internal-api/inbox-summary.ts';
 import {
   ReplayOutOfOrderError,
@@ -79,7 +80,7 @@ export function limitedTo(filter: InboxFilter, until: Date | undefined): InboxFi
   const { before } = filter;
   const bound = { before: until, [isPreviewBound]: before === undefined };
 
-  return until === undefined || (before !== undefined && before < until) ? filter : { ...filter, ...bound };
+  return until === undefined || (before !== undefined && asDate(before) < until) ? filter : { ...filter, ...bound };
 }
 
 const maxExaminedForKeys = 1000;

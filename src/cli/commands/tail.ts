@@ -1,3 +1,4 @@
+import { asDate } from '../../core/basics/clock.ts';
 import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, explainExactNames, jobFilterOf } from '../options/job-filter.ts';
@@ -26,7 +27,7 @@ export const tail: Command = {
     const { values, terminal, stdout, stderr, isJson } = invocation;
     const interrupted = terminal.untilInterrupted();
     const { createdFrom, finishedFrom, ...filter } = jobFilterOf(values, terminal.now());
-    let from = (createdFrom ?? finishedFrom)?.getTime() ?? terminal.now();
+    let from = asDate(createdFrom ?? finishedFrom ?? new Date(terminal.now())).getTime();
     const printed = new Map<string, number>();
     if (!isJson) {
       stdout.line(databaseLabel(invocation), ' · press Ctrl+C to stop');

@@ -1,3 +1,4 @@
+import { asDate, type Instant } from '../../core/basics/clock.ts';
 import type { OptionValues } from './option.ts';
 import { parseTime } from './parse-time.ts';
 
@@ -12,6 +13,6 @@ export function periodOf(values: OptionValues, now: number): { readonly since?: 
 }
 
 /** Combines a preview's bound with `--before`, so that neither widens the other. */
-export function earlierOf(previewed: Date, typed: Date | undefined): Date {
-  return typed !== undefined && typed < previewed ? typed : previewed;
+export function earlierOf(previewed: Date, typed: Instant | undefined): Date {
+  return typed !== undefined && asDate(typed) < previewed ? asDate(typed) : previewed;
 }

@@ -1,3 +1,4 @@
+import { asDate, type Instant } from '../../core/basics/clock.ts';
 import { controlCharacters } from '../../core/input/invisible-characters.ts';
 import type { Invocation } from '../commands/command.ts';
 import { styled, type Span } from './span.ts';
@@ -20,11 +21,11 @@ const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 /**
  * Formats a time in the local time zone: `13:41:05` for today, otherwise `23 Dec 13:41`, with the year if it differs.
  */
-export function formatTime(at: Date | null, now: number): string {
-  if (at === null) {
+export function formatTime(time: Instant | null, now: number): string {
+  if (time === null) {
     return '';
   }
-  const today = new Date(now);
+  const [at, today] = [asDate(time), new Date(now)];
   const [hour, minute, second] = [at.getHours(), at.getMinutes(), at.getSeconds()].map(twoDigits);
   if (at.toDateString() === today.toDateString()) {
     return `${hour}:${minute}:${second}`;

@@ -1,6 +1,7 @@
 import { delayInMs, type Duration } from '../basics/duration.ts';
 import { errorText, withCauses } from '../basics/error-text.ts';
 import { InvalidOptionError, isJobsError, type InvalidSubmissionError } from '../basics/errors.ts';
+import { isTimeMistake } from '../basics/time-mistakes.ts';
 import { unsetRule } from '../basics/refuse-unset.ts';
 import {
   freesKey,
@@ -265,7 +266,9 @@ function classOf(error: unknown, now: Micros): ErrorClass | null {
       case 'INVALID_MESSAGE':
         return valueFields.includes((error as InvalidSubmissionError).field) ? { kind: 'permanent' } : null;
       case 'INVALID_OPTION':
-        return isUnsetOrOtherScope(error as InvalidOptionError) ? { kind: 'permanent' } : null;
+        return [isUnsetOrOtherScope, isTimeMistake].some(is => is(error as InvalidOptionError))
+          ? { kind: 'permanent' }
+          : null;
       case 'RESULT_INVALID':
         return { kind: 'result_invalid' };
       case 'RETRY_AFTER':

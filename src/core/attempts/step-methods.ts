@@ -1,3 +1,4 @@
+import type { Instant } from '../basics/clock.ts';
 import type { Duration } from '../basics/duration.ts';
 import type { FromJson } from '../basics/from-json.ts';
 import type { RetryPolicy } from '../job/retry-policy.ts';
@@ -58,7 +59,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
     page: (em: Em, cursor: FromJson<Cursor>) => Promise<Cursor | null | undefined>,
   ): Promise<FromJson<Cursor>>;
   /** Suspends the job for a duration, or until a time. The first call fixes the deadline. */
-  sleep(name: StepName<Step>, until: Duration | Date): Promise<void>;
+  sleep(name: StepName<Step>, until: Duration | Instant): Promise<void>;
   /**
    * Suspends the job until `jobs.signal()` sends it this signal. A signal that was sent earlier is returned at once.
    * To wait for a name more than once, list it in `repeatedSignals`: each call then takes the next value.
@@ -68,7 +69,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    */
   waitForSignal<Name extends StepName<keyof Signals & string>>(
     name: Name,
-    options: (WaitOptions | { readonly timeout: Date }) & {
+    options: (WaitOptions | { readonly timeout: Instant }) & {
       /**
        * If this wait times out, later senders of a repeated signal get `timed_out`. So a loop that ends at that timeout
        * has read every value that got `sent`. It has no effect if the wait returns a value, or on a signal that isn't
@@ -100,7 +101,7 @@ export interface StepMethods<Em, Step extends string = string, Signals extends S
    *
    * @throws StepError, which fails the job, unless a step has called `stageBatch()` for it, if only with an empty array
    */
-  waitForBatch(name: StepName<Step>, options: WaitOptions | { readonly timeout: Date }): Promise<BatchCounts>;
+  waitForBatch(name: StepName<Step>, options: WaitOptions | { readonly timeout: Instant }): Promise<BatchCounts>;
 }
 
 /**

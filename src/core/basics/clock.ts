@@ -1,4 +1,5 @@
 import { InvalidOptionError } from './errors.ts';
+import { temporalTypeOf } from './time-mistakes.ts';
 
 /** A timestamp in integer microseconds since the Unix epoch. It is a safe integer until the year 2255. */
 export type Micros = number;
@@ -8,13 +9,25 @@ export const earliestInstant: Micros = 0;
 /** The latest time that the timestamp columns can hold: 2255-01-01T00:00:00Z, which is below 2^53 microseconds. */
 export const latestInstant: Micros = Date.UTC(2255, 0, 1) * 1000;
 
-/** Converts a Date to microseconds. Returns null for other values, and for Dates outside the columns' range. */
+/** A `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. The type compiles without TypeScript's `Temporal`. */
+export type Instant = Date | { readonly epochMilliseconds: number };
+
+export function isInstant(value: unknown): value is Instant {
+  return value instanceof Date || ['Instant', 'ZonedDateTime'].includes(temporalTypeOf(value));
+}
+
+/** Converts an `Instant` to microseconds. Returns null for other values, and outside the columns' range. */
 export function instantOf(value: unknown): Micros | null {
-  const instant = value instanceof Date ? microsOf(value) : NaN;
+  const instant = isInstant(value) ? microsOf(value) : NaN;
   return instant >= earliestInstant && instant <= latestInstant ? instant : null;
 }
 
-export const microsOf = (instant: Date): Micros => instant.getTime() * 1000;
+/** Converts a `Date` or `Temporal` value to microseconds since the Unix epoch, in whole milliseconds. */
+export function microsOf(instant: Instant): Micros {
+  return ('getTime' in instant ? instant.getTime() : instant.epochMilliseconds) * 1000;
+}
+
+export const asDate = (instant: Instant): Date => new Date(Math.round(microsOf(instant) / 1000));
 export const dateOf = (instant: Micros): Date => new Date(Math.floor(instant / 1000));
 export const microsOfMs = (ms: number): Micros => Math.round(ms * 1000);
 

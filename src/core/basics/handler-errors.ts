@@ -1,3 +1,4 @@
+import { asDate, isInstant, microsOf, type Instant } from './clock.ts';
 import { delayInMs, type Duration } from './duration.ts';
 import { describeKey, InvalidOptionError, JobsError } from './errors.ts';
 import type { JobKey } from './job-key.ts';
@@ -36,7 +37,7 @@ export class RetryAfterError extends JobsError {
   readonly code = 'RETRY_AFTER';
   readonly after: Duration | Date;
 
-  constructor(after: Duration | Date, message = 'the handler asked to be retried later', options?: ErrorOptions) {
+  constructor(after: Duration | Instant, message = 'the handler asked to be retried later', options?: ErrorOptions) {
     super(message, options);
     this.after = checkedDelay('after', after);
   }
@@ -58,7 +59,7 @@ export class SnoozeError extends JobsError {
   readonly code = 'SNOOZE';
   readonly delay: Duration | Date;
 
-  constructor(delay: Duration | Date, message = 'the handler asked to be called later') {
+  constructor(delay: Duration | Instant, message = 'the handler asked to be called later') {
     super(message);
     this.delay = checkedDelay('delay', delay);
   }
@@ -100,14 +101,14 @@ export class KeyInProgressError extends JobsError {
   }
 }
 
-function checkedDelay(option: string, delay: Duration | Date): Duration | Date {
-  if (!(delay instanceof Date)) {
+function checkedDelay(option: string, delay: Duration | Instant): Duration | Date {
+  if (!isInstant(delay)) {
     delayInMs(delay, option);
     return delay;
   }
-  if (Number.isNaN(delay.getTime())) {
+  if (Number.isNaN(microsOf(delay))) {
     throw new InvalidOptionError(option, 'be a valid Date', delay);
   }
 
-  return new Date(delay);
+  return asDate(delay);
 }

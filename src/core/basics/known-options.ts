@@ -1,5 +1,6 @@
 import { escapeInvisible } from '../input/invisible-characters.ts';
 import { InvalidOptionError } from './errors.ts';
+import { temporalTypeOf } from './time-mistakes.ts';
 
 /**
  * Checks that the options of a call are an object without unknown keys, so that a misspelt option is never ignored.
@@ -8,7 +9,7 @@ import { InvalidOptionError } from './errors.ts';
  * @throws InvalidOptionError naming the unknown option and its replacement, or else the valid options
  */
 export function checkKnown<T extends object>(options: T, known: readonly string[], path = ''): T {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+  if (typeof options !== 'object' || options === null || Array.isArray(options) || temporalTypeOf(options) !== '') {
     throw new InvalidOptionError(path.slice(0, -1) || 'options', `be an object with ${listed(known)}`, options);
   }
   for (const [option, value] of Object.entries(options)) {

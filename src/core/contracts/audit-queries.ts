@@ -1,4 +1,4 @@
-import type { Micros } from '../basics/clock.ts';
+import type { Instant, Micros } from '../basics/clock.ts';
 
 /** The operator actions in the audit trail: on jobs, queues, limit keys, recurring jobs and messages. */
 export const auditActions = [
@@ -64,9 +64,9 @@ export interface AuditFilter {
   /** Selects the changes of this bulk call. */
   readonly callId?: string;
   /** Recorded at or after this time. */
-  readonly from?: Date;
+  readonly from?: Instant;
   /** Recorded before this time. */
-  readonly before?: Date;
+  readonly before?: Instant;
 }
 
 /** Who performs an operator action, and as part of which bulk call, for the audit trail. */

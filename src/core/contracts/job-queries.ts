@@ -1,5 +1,5 @@
 import type { JobKey } from '../basics/job-key.ts';
-import type { Micros } from '../basics/clock.ts';
+import type { Instant, Micros } from '../basics/clock.ts';
 import type { FailureReason, FinishedState, JobState } from '../job/states.ts';
 import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../job/snapshot.ts';
 import type { AuditQueries } from './audit-queries.ts';
@@ -131,15 +131,15 @@ export interface JobFilter {
   /** The id of a job: selects the members of all its batches (`job.stageBatch()`). */
   readonly batchOf?: string;
   /** Created at or after this time. */
-  readonly createdFrom?: Date;
+  readonly createdFrom?: Instant;
   /** Created before this time. */
-  readonly createdBefore?: Date;
+  readonly createdBefore?: Instant;
   /** Finished at or after this time. */
-  readonly finishedFrom?: Date;
+  readonly finishedFrom?: Instant;
   /** Finished before this time. */
-  readonly finishedBefore?: Date;
+  readonly finishedBefore?: Instant;
   /** Due after this time, by `nextRunAt`. */
-  readonly dueAfter?: Date;
+  readonly dueAfter?: Instant;
   /** Whether `failureCount` is above 0. Among queued jobs, true selects the retries. */
   readonly hasFailed?: boolean;
   /** Whether the job is suspended in `job.waitForSignal()`. Combine it with `states: ['queued']`, which has an index. */

@@ -1,4 +1,4 @@
-import { durationMs, type Duration } from '../basics/duration.ts';
+import { durationMs, storedDuration, type Duration } from '../basics/duration.ts';
 import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
@@ -136,5 +136,10 @@ export function storedDedupeOf(text: unknown): Dedupe | undefined {
 
 function parseDedupe(value: unknown): Dedupe {
   const { key, while: mode, replace, maxDelayMs } = value as Dedupe;
-  return resolveDedupe({ key, while: mode, replace, ...(maxDelayMs !== null && { maxDelay: maxDelayMs }) });
+  return resolveDedupe({
+    key,
+    while: mode,
+    replace,
+    ...(maxDelayMs !== null && { maxDelay: storedDuration(maxDelayMs) }),
+  });
 }

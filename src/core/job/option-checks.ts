@@ -2,7 +2,8 @@ import { timerMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError, shown } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { byteLength, isStorable, sha256, storable } from '../basics/text.ts';
-import { instantOf, type Micros } from '../basics/clock.ts';
+import { instantOf, type Instant, type Micros } from '../basics/clock.ts';
+import { refuseZoneless } from '../basics/time-mistakes.ts';
 import { isResultRef, resultRefRule } from './result.ts';
 import type { OnInterrupt } from './states.ts';
 
@@ -23,10 +24,11 @@ export function checkedText(option: string, value: string): string {
   return asOption(option, value, text => checkedName(option, text));
 }
 
-/** @throws InvalidOptionError unless the value is a Date that a timestamp column can hold */
-export function checkedInstant(option: string, value: Date): Micros {
+/** @throws InvalidOptionError unless the value is a time that a timestamp column can hold */
+export function checkedInstant(option: string, value: Instant): Micros {
   const instant = instantOf(value);
   if (instant === null) {
+    refuseZoneless(option, value);
     throw new InvalidOptionError(option, 'be a valid Date from 1970 to 2255', value);
   }
 

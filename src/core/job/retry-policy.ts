@@ -1,4 +1,4 @@
-import { durationMs, type Duration } from '../basics/duration.ts';
+import { durationMs, storedDuration, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { checkKnown } from '../basics/known-options.ts';
 
@@ -70,9 +70,9 @@ export function storedRetryPolicy(stored: unknown): ResolvedRetryPolicy | false 
 
   const { baseMs, factor, capMs, jitter, lifetimeMs, timeouts } = stored as ResolvedRetryPolicy;
   const policy = {
-    baseMs: durationMs(baseMs, 'retry.base'),
+    baseMs: durationMs(storedDuration(baseMs), 'retry.base'),
     factor,
-    capMs: durationMs(capMs, 'retry.cap'),
+    capMs: durationMs(storedDuration(capMs), 'retry.cap'),
     jitter,
     lifetimeMs: lifetimeMs ?? null,
     ...(timeouts === true && { timeouts }),

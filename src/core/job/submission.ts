@@ -5,11 +5,12 @@ import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts'
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import type { Logger } from '../basics/logger.ts';
-import { instantOf, type Micros, type SettableClock } from '../basics/clock.ts';
+import type { Instant, Micros, SettableClock } from '../basics/clock.ts';
 import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
 import {
   asSubmission,
   checkedId,
+  checkedInstant,
   checkedMaxAttempts,
   checkedMetadata,
   checkedName,
@@ -89,7 +90,7 @@ export type Identity =
       /** 1 to 128 printable ASCII characters without spaces, unique within the scope. @default a UUIDv7 */
       readonly id?: string;
       /** The earliest start time. Part of the identity. @default null: immediately */
-      readonly notBefore?: Date | null;
+      readonly notBefore?: Instant | null;
       readonly delay?: never;
     }
   | {
@@ -242,7 +243,7 @@ export function delayedFrom(submission: Submission, now: Micros): Submission {
     return submission;
   }
 
-  const instant = { value: checkedInstant(new Date(now / 1000 + delay)) };
+  const instant = { value: notBeforeMsOf(new Date(now / 1000 + delay)) };
   return Object.freeze(
     Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(submission), [notBeforeMs]: instant }),
   ) as Submission;
@@ -298,22 +299,18 @@ function notBeforeOf(options: SubmissionOptions & Identity, now: Micros): number
   const { notBefore } = options;
   const delay = delayMsOf(options);
   if (delay !== null) {
-    return checkedInstant(new Date(now / 1000 + delay));
+    return notBeforeMsOf(new Date(now / 1000 + delay));
   }
 
-  return notBefore === undefined || notBefore === null ? null : checkedInstant(notBefore);
+  return notBefore === undefined || notBefore === null ? null : notBeforeMsOf(notBefore);
 }
 
 function delayMsOf({ delay }: Identity): number | null {
   return delay === undefined ? null : asSubmission('delay', () => delayInMs(delay, 'delay'));
 }
 
-function checkedInstant(instant: Date): number {
-  if (instantOf(instant) === null) {
-    throw new InvalidSubmissionError('notBefore', 'be a valid Date from 1970 to 2255', { got: instant });
-  }
-
-  return instant.getTime();
+function notBeforeMsOf(instant: Instant): number {
+  return asSubmission('notBefore', () => checkedInstant('notBefore', instant)) / 1000;
 }
 
 /** Returns the current trace context, for example OpenTelemetry's active one; undefined if there is none. */

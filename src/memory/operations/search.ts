@@ -1,4 +1,4 @@
-import { microsOf, type Micros } from '../../core/basics/clock.ts';
+import { microsOf, type Instant, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import {
@@ -111,7 +111,7 @@ function withText(filter: JobFilter & JsonCondition): (job: StoredJob) => boolea
 }
 
 /** Returns a predicate for the range [from, before). Without bounds it matches everything, including null. */
-function within(from: Date | undefined, before: Date | undefined): (instant: Micros | null) => boolean {
+function within(from: Instant | undefined, before: Instant | undefined): (instant: Micros | null) => boolean {
   const first = from === undefined ? -Infinity : microsOf(from);
   const end = before === undefined ? Infinity : microsOf(before);
   const isUnbounded = from === undefined && before === undefined;

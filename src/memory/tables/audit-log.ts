@@ -1,7 +1,7 @@
 import { entryOf, type AuditNote } from '../../core/rules/audit-note.ts';
 import type { AuditAnswer, AuditEntry, AuditFilter, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { dateOf, type Micros } from '../../core/basics/clock.ts';
+import { asDate, dateOf, type Micros } from '../../core/basics/clock.ts';
 import { Table, type Journal } from './table.ts';
 
 /** The audit trail of operator actions. */
@@ -60,7 +60,7 @@ function matches(entry: AuditEntry, { actors, actions, scope, targets, callId, f
     (scope === undefined || entry.scope === scope) &&
     (targets === undefined || (entry.target !== null && targets.includes(entry.target))) &&
     (callId === undefined || entry.callId === callId) &&
-    (from === undefined || entry.at >= from) &&
-    (before === undefined || entry.at < before)
+    (from === undefined || entry.at >= asDate(from)) &&
+    (before === undefined || entry.at < asDate(before))
   );
 }

@@ -57,6 +57,7 @@ forEachStore(app => {
     };
     await expect(run('default, reports'.split(','))).rejects.toMatchObject(refusalOf('queues', 'Trim the name'));
 
+    await run(['a,b'], defineJob<null>()({ name: 'sync', queue: 'a,b' }));
     await app.jobs.submit(sync.create(null, { id: 'padded', queue: ' reports' }));
     await run([' reports']);
     await run([' reports']);

@@ -1,4 +1,4 @@
-import { microsOf } from '../../../core/basics/clock.ts';
+import { microsOf, type Instant } from '../../../core/basics/clock.ts';
 import type { JobFilter, JobOrder, SearchPosition } from '../../../core/contracts/job-queries.ts';
 import { scopeHash } from '../../../core/job/option-checks.ts';
 import { finishedStates, isFinished, jobStates, type JobState } from '../../../core/job/states.ts';
@@ -145,7 +145,7 @@ const activeOrders = {
   running: 'queue',
 } satisfies Partial<Record<JobState, string>>;
 
-function between(from: Date | undefined, before: Date | undefined): Statement {
+function between(from: Instant | undefined, before: Instant | undefined): Statement {
   const [first, last] = [from && microsOf(from), before && microsOf(before) - 1];
   return sql`between ${first ?? 0} and ${last ?? Number.MAX_SAFE_INTEGER}`;
 }
