@@ -20,8 +20,6 @@ export interface CancelStores extends MemberStores {
 
 export interface MemberCancel extends DoneBy, BriefWait {
   readonly reason?: string | undefined;
-  /** Asked before each page of members. */
-  readonly mayContinue?: () => boolean;
 }
 
 export interface CancelledMembers {
@@ -30,6 +28,9 @@ export interface CancelledMembers {
   /** `incomplete`: some may not be cancelled yet. `stopping`: all are, but some are still running. */
   readonly status: 'incomplete' | 'stopping' | 'ended';
 }
+
+/** A cancel that yields after each page of members, so that its caller can pause it. */
+type Pages = AsyncGenerator<void, CancelledMembers>;
 
 /**
  * Follows a call that has cancelled these jobs. The members get transactions of their own, because a batch can have
@@ -48,7 +49,7 @@ export async function afterCancel(
     for (const [scope, keys] of Map.groupBy(cancelled, key => key.scope)) {
       const ids = keys.map(key => key.id);
       for (const id of await stores.jobs.steps.batches.ownersAmong(scope, ids)) {
-        await finishCancel(stores, { scope, id }, { actor });
+        await runToEnd(finishCancel(stores, { scope, id }, { actor }));
       }
     }
   } catch (error) {
@@ -60,25 +61,34 @@ export async function afterCancel(
 }
 
 /** Cancels the members of a job, unless its cancel was rolled back, or it has been retried since. */
-export async function finishCancel(stores: MemberStores, owner: JobKey, how: MemberCancel): Promise<CancelledMembers> {
+export async function* finishCancel(stores: MemberStores, owner: JobKey, how: MemberCancel): Pages {
   const job = await stores.jobs.get(owner);
   if (job?.cancelRequestedAt) {
-    return cancelMembers(stores, owner, { ...how, reason: job.cancelReason ?? undefined });
+    return yield* cancelPages(stores, owner, { ...how, reason: job.cancelReason ?? undefined });
   }
 
   await stores.jobs.steps.batches.unmarkOwner(owner);
   return { changed: 0, status: 'ended' };
 }
 
+/** Cancels the members of a job that has finished, or has a cancel request. */
+export function cancelMembers(stores: MemberStores, owner: JobKey, how: MemberCancel): Promise<CancelledMembers> {
+  return runToEnd(cancelPages(stores, owner, how));
+}
+
+export async function runToEnd(pages: Pages, signal?: AbortSignal): Promise<CancelledMembers> {
+  for (;;) {
+    const { done, value } = await pages.next();
+    if (done) return value;
+    if (signal?.aborted) return { changed: 0, status: 'incomplete' };
+  }
+}
+
 /**
  * Cancels the members of a job's batches at any depth, also below members that have succeeded. It reads a member's
  * batches only after cancelling it: a cancel request refuses the checkpoints that add members, so those are complete.
  */
-export async function cancelMembers(
-  { jobs, events }: MemberStores,
-  { scope, id: rootId }: JobKey,
-  { mayContinue = () => true, ...how }: MemberCancel,
-): Promise<CancelledMembers> {
+async function* cancelPages({ jobs, events }: MemberStores, { scope, id: rootId }: JobKey, how: MemberCancel): Pages {
   const { batches } = jobs.steps;
   const owners = new Set([rootId]);
   let [changed, isStopping, isComplete] = [0, false, true];
@@ -86,8 +96,6 @@ export async function cancelMembers(
 
   for (const id of owners) {
     for await (const members of batches.releasedMembers({ scope, id })) {
-      if (!mayContinue()) return { changed, status: 'incomplete' };
-
       const keys = members.filter(({ status }) => status === 'uncancelled').map(({ id }) => ({ scope, id }));
       if (keys.length > 0 && how.actor) {
         const details = { filter: { batchOf: rootId } };
@@ -104,6 +112,7 @@ export async function cancelMembers(
       (await batches.ownersAmong(scope, ids)).forEach(owner => owners.add(owner));
       // SQLite is synchronous: yield to the event loop between pages.
       await nextTurn();
+      yield;
     }
   }
   if (!isComplete) return { changed, status: 'incomplete' };

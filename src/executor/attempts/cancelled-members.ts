@@ -5,7 +5,7 @@ import type { Store } from '../../core/contracts/store.ts';
 import type { EventEmitter } from '../../core/events/event-stream.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { sleep } from '../../core/loops/waiting.ts';
-import { finishCancel } from '../../core/rules/workflow-members.ts';
+import { finishCancel, runToEnd } from '../../core/rules/workflow-members.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 const shortestDelayMs = 250;
@@ -33,8 +33,8 @@ export async function snoozeForMembers(parts: Parts, { attempt, signal }: Runnin
   try {
     if ((await store.steps.batches.ownersAmong(workflow.scope, [workflow.id])).length === 0) return null;
 
-    const how = { waitsBriefly: true, mayContinue: () => !signal.aborted };
-    if ((await finishCancel({ jobs: store, events }, workflow, how)).status === 'ended') return null;
+    const pages = finishCancel({ jobs: store, events }, workflow, { waitsBriefly: true });
+    if ((await runToEnd(pages, signal)).status === 'ended') return null;
 
     const cancelledAt = (await store.get(workflow))?.finishedAt;
     return clock.now() + microsOfMs(nextDelayMs(parts, attempt, cancelledAt ? microsOf(cancelledAt) : clock.now()));

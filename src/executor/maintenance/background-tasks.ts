@@ -13,7 +13,7 @@ import { ClockCheck } from './clock-check.ts';
 import { DeclaredSchedules, pruneUndeclared, ScheduleRepair } from './declared-schedules.ts';
 import type { LeaseKeeper } from './lease.ts';
 import { Maintenance, type MaintenancePart, type TaskProgress } from './maintenance.ts';
-import { MergeSweep, resolveAwaiting, sweepMembers, turnsPerSweep } from './sweeps.ts';
+import { MemberSweep, MergeSweep, resolveAwaiting, turnsPerSweep } from './sweeps.ts';
 import { AuxiliaryPruner, Pruner, type AuxiliaryPrunerParts } from './pruner.ts';
 import { recoverLapsed } from './recovery.ts';
 import { Scheduler } from './scheduler.ts';
@@ -106,10 +106,11 @@ export class BackgroundTasks {
     const pruning = { ...this.#parts, retention: options.retention, clockCheck: this.clockCheck };
     const [pruner, auxiliaryPruner] = [new Pruner(pruning), new AuxiliaryPruner(pruning)];
     const merges = new MergeSweep(store);
+    const sweep = new MemberSweep({ jobs: store, events });
     const members: MaintenancePart = {
       name: 'cancel_members',
       every: 1,
-      run: mayContinue => sweepMembers({ jobs: store, events }, mayContinue),
+      run: mayContinue => sweep.run(mayContinue),
     };
 
     return [

@@ -22,25 +22,49 @@ export async function resolveAwaiting(store: Pick<JobStore, 'resolve'>): Promise
 }
 
 /**
- * Cancels the batch members that a crash has left behind their cancelled owners. Normally, the cancelling call does.
- *
- * @throws the first error of an owner, after trying the others
+ * Cancels the batch members that a crash has left behind their cancelled owners. Normally, the cancelling call does. A
+ * run continues where the last one stopped, because reading the cancelled members again could take all its time.
  */
-export async function sweepMembers(stores: MemberStores, mayContinue = () => true): Promise<TaskProgress> {
-  const owners = await stores.jobs.steps.batches.markedOwners(pageSize);
-  const errors: unknown[] = [];
+export class MemberSweep {
+  readonly #stores: MemberStores;
+  #pass: AsyncGenerator<void> | null = null;
 
-  for (const owner of owners) {
-    if (!mayContinue()) break;
-    await finishCancel(stores, owner, { waitsBriefly: true, mayContinue }).catch((error: unknown) =>
-      errors.push(error),
-    );
-  }
-  if (errors.length > 0) {
-    throw errors[0];
+  constructor(stores: MemberStores) {
+    this.#stores = stores;
   }
 
-  return owners.length === pageSize || (owners.length > 0 && !mayContinue()) ? 'backlog' : 'done';
+  /** @throws at the end of a pass, the first error of an owner */
+  async run(mayContinue: () => boolean): Promise<TaskProgress> {
+    const pass = this.#pass ?? this.#newPass();
+    this.#pass = null;
+    while (!(await pass.next()).done) {
+      if (!mayContinue()) {
+        this.#pass = pass;
+        return 'backlog';
+      }
+    }
+
+    return 'done';
+  }
+
+  async *#newPass(): AsyncGenerator<void> {
+    const errors: unknown[] = [];
+    for (const owner of await this.#stores.jobs.steps.batches.markedOwners(pageSize)) {
+      try {
+        yield* finishCancel(this.#stores, owner, { waitsBriefly: true });
+      } catch (error) {
+        errors.push(error);
+      }
+    }
+    if (errors.length > 0) {
+      throw errors[0];
+    }
+  }
+}
+
+/** Runs a whole pass. */
+export async function sweepMembers(stores: MemberStores): Promise<void> {
+  await new MemberSweep(stores).run(() => true);
 }
 
 /**

@@ -1,5 +1,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { BatchStore } from '../../../src/core/contracts/step-store.ts';
+import { EventStream } from '../../../src/core/events/event-stream.ts';
+import { MemberSweep } from '../../../src/executor/maintenance/sweeps.ts';
 import { defineJob, defineWorkflow, InvalidOptionError, PermanentError, type JobOf } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { aborted, latch } from '../../executor/support/latch.ts';
@@ -349,6 +351,18 @@ forEachDatabase(world => {
       await until(async () => (await world.steps.batches.markedOwners(10)).length === 0);
 
       expect(await world.jobs.get('room')).toMatchObject({ state: 'cancelled', cancelReason: 'withdrawn' });
+    });
+
+    test('a maintenance run that is out of time is continued by the next', async () => {
+      await interruptedCancel();
+      const sweep = new MemberSweep({ jobs: world.jobs.store, events: new EventStream(world.log) });
+      const run = async () => [await sweep.run(() => false), await world.stateOf('room')];
+
+      expect([await run(), await run(), await run()]).toEqual([
+        ['backlog', 'queued'],
+        ['backlog', 'cancelled'],
+        ['done', 'cancelled'],
+      ]);
     });
 
     test('a retry of the owner keeps them', async () => {

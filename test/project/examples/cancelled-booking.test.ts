@@ -151,7 +151,7 @@ forEachDatabase(world => {
     expect([hotel.state(), await world.notes(), world.log.troubles]).toEqual([nothingLeft, [], []]);
   });
 
-  test('its cancel job runs before the queued members, which never start', async () => {
+  test('its queued members never start', async () => {
     const hotel = await bookingsOf(world, request => !request.startsWith('charge'));
     await hotel.book('b-1', ['101', '102', '103']);
     const first = await hotel.start({ concurrency: 1, drainTimeout: 1 });
@@ -202,7 +202,9 @@ forEachDatabase(world => {
     await hotel.undoneTwice();
 
     hotel.refused.clear();
-    expect(await world.jobs.deadLetters.resurrect({}, { limit: 'all' })).toMatchObject({ affected: 1 });
+    expect(await world.jobs.deadLetters.resurrect({}, { limit: 'all' })).toMatchObject({ affected: 0 });
+    const [member] = (await world.jobs.admin.list({ batchOf: 'b-1', states: ['cancelled'] })).jobs;
+    expect(await world.jobs.resurrect(member!.id)).toBe('queued');
     await hotel.undoneTwice();
 
     expect(hotel.state()).toEqual(nothingLeft);
