@@ -168,9 +168,15 @@ export async function compensationsOf(
 }
 
 /** Implements `Store.cancelJobsAmong`. */
-export async function cancelJobsAmong({ session }: Deps, keys: readonly JobKey[]): Promise<JobKey[]> {
+export async function cancelJobsAmong(
+  { session }: Deps,
+  keys: readonly JobKey[],
+  orFailureJobs: boolean,
+): Promise<JobKey[]> {
   const rows = keys.length === 0 ? [] : await session.read(storedFailures(session.tables, keys.map(hashedKey)));
-  const found = new Set(rows.filter(({ value }) => isCancellation(storedFailureOf(value))).map(rowKey));
+  const found = new Set(
+    rows.filter(({ value }) => orFailureJobs || isCancellation(storedFailureOf(value))).map(rowKey),
+  );
 
   return found.size === 0 ? [] : keys.filter(key => found.has(rowKeyOf(key)));
 }

@@ -237,7 +237,8 @@ function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Cha
 /**
  * Cancels matching jobs that have no cancel request yet. Dead letters need `states`, `subject` or `ids`, so that emptying
  * a queue keeps them. Cancel jobs (`onCancel`) inherit their original's subject and metadata, so a repeated call would
- * cancel the compensation. Only `names` or `ids` select them.
+ * cancel the compensation. Only `names` or `ids` select them. With `subject`, that holds for failure jobs too, as in
+ * `cancelBySubject()`: a withdrawn workflow may rely on its failure job to undo it.
  */
 export async function cancelAll(
   stores: Pick<ControlStores, 'jobs' | 'events' | 'logger'>,
@@ -254,7 +255,9 @@ export async function cancelAll(
 
   return bulk(jobs, { ...filter, states }, bulkOptions, cancel, {
     changeableAmong: async page => {
-      const spared = new Set(isNamed ? [] : (await jobs.cancelJobsAmong(page)).map(keyText));
+      const spared = new Set(
+        isNamed ? [] : (await jobs.cancelJobsAmong(page, filter.subject !== undefined)).map(keyText),
+      );
       return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
     },
   });

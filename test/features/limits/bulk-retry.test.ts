@@ -17,7 +17,7 @@ forEachDriver(driver => {
   const on = useJobs(driver);
   const operator = new Operator(on);
   const visitor = new Visitor(on);
-  const anEntry = (id: string, scope?: string) => post.create({ account: 'a' }, { id, scope });
+  const anEntry = (id: string, scope = '') => post.create({ account: 'a' }, { id, scope });
 
   /** An executor may start a job as soon as it is requeued, so this is the order in which the jobs can run. */
   let requeued: string[];

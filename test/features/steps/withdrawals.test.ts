@@ -116,8 +116,9 @@ forEachStore(world => {
     await world.jobs.submit(definition.create(null, { id: 'j' }));
     await world.drain(world.jobs.handler(definition, refuse));
 
-    await world.jobs.cancelBySubject('order:1');
+    await world.jobs.admin.cancelAll({ subject: 'order:1' }, all);
 
-    expect([await world.stateOf('j'), await count('undo')]).toEqual(['cancelled', 1]);
+    expect(await world.stateOf('j')).toBe('cancelled');
+    expect((await world.jobs.admin.list({ names: ['undo'] })).jobs).toMatchObject([{ state: 'queued' }]);
   });
 });
