@@ -37,7 +37,7 @@ import { attemptsOf, logsOf, type AttemptsOptions, type LogsOptions } from './at
 import { cancelBySubject, type CancelBySubjectOptions, type CancelBySubjectResult } from './cancel-by-subject.ts';
 import { getJob, type GetOptions } from './job-lists.ts';
 import { checkedFilter } from './job-filter.ts';
-import { isWithChildren, requeueWithDescendants, requeueWithoutChildren } from './requeue.ts';
+import { isWithChildren, requeueWithDescendants } from './requeue.ts';
 import { getTypedJob, type TypedJob } from './typed-job.ts';
 
 /** Reads and controls single jobs by id. */
@@ -71,8 +71,8 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Cancels the job. `cancelled`: it won't start. `requested`: it is running; its signal is aborted, and the job ends
-   * as cancelled whatever the handler does. `finished`: its work may have been done. An interrupted job is cancelled
-   * all the same, which frees its ordered key. The call is idempotent.
+   * as cancelled whatever the handler does. `finished`: its work may have been done. A failed or interrupted job is
+   * cancelled all the same, so that bulk retries skip it and it frees its ordered key. The call is idempotent.
    *
    * The members of a workflow's batches are cancelled too, at any depth, after the commit and before the call or your
    * commit resolves. After a crash, executors finish that. A member that another active workflow shares is spared.
@@ -82,13 +82,13 @@ export interface SingleJobs extends StepControl {
   cancel(id: string, options?: { readonly reason?: string } & ActorOption): Promise<CancelAnswer>;
 
   /**
-   * Cancels the scope's unfinished jobs that have this subject, atomically, and each as `cancel` does. In a handler,
+   * Cancels the scope's jobs that have this subject, atomically, and each as `cancel` does. In a handler,
    * it skips that handler's job. It skips `onFailure` and `onCancel` jobs unless `names` lists them, and can't see jobs
-   * that other transactions haven't committed. A child that has the subject is cancelled directly, so retrying its parent with
-   * `children: true` doesn't requeue it.
+   * that other transactions haven't committed. A child that has the subject is cancelled directly, so retrying its
+   * parent doesn't requeue it.
    *
-   * On MySQL and MariaDB, it also reads the subject's finished jobs in the scope, so a long retention slows it down. It can
-   * deadlock there with the merge that follows a `dedupe.replace` submission of that subject; repeat your transaction then.
+   * It reads all the subject's jobs in the scope, so a long retention slows it down. On MySQL and MariaDB, it can
+   * deadlock with the merge that follows a `dedupe.replace` submission of that subject; repeat your transaction then.
    *
    * @throws InvalidOptionError for an invalid argument, or if more than 1,000 jobs match; nothing is cancelled then
    */
@@ -96,7 +96,7 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
-   * none. Jobs that were cancelled because of it stay cancelled unless you pass `children: true`.
+   * none. Jobs that were cancelled because of it are requeued too. It takes its `dedupe` key again, or returns `duplicate`.
    *
    * @throws InvalidOptionError for an invalid option, or a cancelled workflow that has had its `onCancel` job
    */
@@ -121,7 +121,7 @@ export interface SingleJobs extends StepControl {
    */
   markSucceeded(
     id: string,
-    options?: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption,
+    options?: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption & ChildrenOption,
   ): Promise<MarkSucceededAnswer>;
 
   /**
@@ -210,7 +210,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         const how = { at: at === undefined ? undefined : checkedInstant('at', at), ...actorOf(actor) };
         return isWithChildren(children)
           ? (await requeueWithDescendants(jobs, events, key, { budget: 'rest', ...how })).answer
-          : requeueWithoutChildren(jobs, events, key, () => retryAndEmit(jobs, events, key, how));
+          : retryAndEmit(jobs, events, key, how);
       });
     },
     resurrect: (id: string, options: ResurrectOptions = {}) => {
@@ -221,15 +221,26 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         const how = { ...checkedRepair(others), ...(await checkedRedo(jobs, key, redo)) };
         return hasChildren
           ? ((await requeueWithDescendants(jobs, events, key, { budget: 'fresh', ...how })).answer as ResurrectAnswer)
-          : requeueWithoutChildren(jobs, events, key, () => resurrectAndEmit(jobs, events, key, how));
+          : resurrectAndEmit(jobs, events, key, how);
       });
     },
-    markSucceeded: (id: string, options: { readonly resultRef?: string | null } & ActorOption & OnlyIfOption = {}) => {
+    markSucceeded: (id: string, options: Parameters<SingleJobs['markSucceeded']>[1] = {}) => {
       return withStores('markSucceeded()', async ({ jobs, events }) => {
         const key = keyOf(id);
-        const { resultRef, actor, onlyIf } = checkKnown(options, ['resultRef', 'actor', 'onlyIf']);
+        const { resultRef, actor, onlyIf, children } = checkKnown(options, [
+          'resultRef',
+          'actor',
+          'onlyIf',
+          'children',
+        ]);
         const how = { resultRef: checkedResultRef(resultRef), ...actorOf(actor), ...conditionOf(onlyIf) };
-        return requeueWithoutChildren(jobs, events, key, () => markSucceededAndEmit(jobs, events, key, how));
+        const hasChildren = isWithChildren(children);
+        const answer = await markSucceededAndEmit(jobs, events, key, how);
+        if (answer === 'succeeded' && hasChildren) {
+          // The job has succeeded, so this requeues only its descendants. After a crash, a repeated call does that.
+          await requeueWithDescendants(jobs, events, key, { budget: 'rest', ...actorOf(actor) });
+        }
+        return answer;
       });
     },
     repair: (id: string, options: RepairOptions) => {
@@ -289,13 +300,13 @@ interface OnlyIfOption {
   readonly onlyIf?: JobFilter;
 }
 
-/** Extends a retry or resurrection to dependent jobs. */
+/** Whether a retry, a resurrection or `markSucceeded()` extends to dependent jobs. */
 export interface ChildrenOption {
   /**
    * Also requeues the jobs that were cancelled because of this one, and their descendants. A job stays cancelled if it
    * was cancelled directly, or if another of its parents failed or was cancelled. So does one that isn't committed yet.
    * This also works later, when the job itself is running or has succeeded.
-   * @default false
+   * @default true
    */
   readonly children?: boolean;
 }

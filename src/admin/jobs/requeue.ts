@@ -27,13 +27,3 @@ export function isWithChildren(children: boolean | undefined = true): boolean {
 
   return children;
 }
-
-/** Runs a call that requeues a job, or marks it as succeeded, without its children. */
-export function requeueWithoutChildren<Answer>(
-  _store: Store,
-  _events: EventEmitter,
-  _key: JobKey,
-  change: () => Promise<Answer>,
-): Promise<Answer> {
-  return change();
-}
