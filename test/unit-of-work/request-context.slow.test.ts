@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, test } from '@jest/globals';
-import { RequestContext, type TransactionEventArgs } from '@mikro-orm/core';
+import { LockMode, RequestContext, type TransactionEventArgs } from '@mikro-orm/core';
 import { Jobs, PermanentError, type ExecutorOptions, type Unit, type UnitOfWorkOptions } from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { brokerCall } from '../../src/unit-of-work/broker-call.ts';
@@ -142,6 +142,42 @@ forEachDriver(driver => {
       });
 
       expect(await app.amounts()).toBe('x0 y0');
+    });
+  });
+
+  describe('a unit that a job calls', () => {
+    const payIn = (jobs: Jobs<Em>, then = async () => {}) =>
+      jobs.unitOfWork.execute(async ({ em }) => {
+        (await em.findOneOrFail(Payment, 'x', { lockMode: LockMode.PESSIMISTIC_WRITE })).amount++;
+        await then();
+      });
+    const payOnSecondTry = (jobs: Jobs<Em>) => payIn(jobs, fail).catch(() => payIn(jobs));
+
+    test.each<[string, (jobs: Jobs<Em>) => ExecutorOptions<Em>['handlers'][number], string]>([
+      [
+        'fails in a handler that catches the error',
+        jobs => jobs.handler(plainJob, () => payOnSecondTry(jobs)),
+        'x1 y0',
+      ],
+      [
+        'fails in a step that catches the error',
+        jobs => jobs.handler(workflow, job => job.step('step', () => payOnSecondTry(jobs))),
+        'x1 y0',
+      ],
+      [
+        'locks the same row as that of a parallel step',
+        jobs =>
+          jobs.handler(workflow, async job => {
+            await job.parallel([1, 2].map(n => () => job.step(`step:${n}`, () => payIn(jobs))));
+          }),
+        'x2 y0',
+      ],
+    ])('lets the job succeed if it %s', async (_, handlerOf, amounts) => {
+      const jobs = app.jobs();
+      await jobs.submit([plainJob, workflow].map(each => each.create({})));
+
+      expect(await jobs.executor({ handlers: [handlerOf(jobs)] }).runUntilIdle()).toMatchObject({ succeeded: 1 });
+      expect([await app.amounts(), app.events]).toEqual([amounts, []]);
     });
   });
 
