@@ -2,6 +2,7 @@ import { dateOf, type Clock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { refuseUnset } from '../core/basics/refuse-unset.ts';
 import { auditActions, type AuditEntry, type AuditFilter } from '../core/contracts/audit-queries.ts';
 import {
   maxCount,
@@ -18,7 +19,7 @@ import type { JobDetails, JobSnapshot } from '../core/job/snapshot.ts';
 import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
 import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
-import { checkedFilter, checkUnsetConditions } from './jobs/job-filter.ts';
+import { checkedFilter } from './jobs/job-filter.ts';
 import { backlogBeyondKeys } from './limits/key-facts.ts';
 import { checkedList, type MessagePageOptions } from './message-lists.ts';
 import { overviewOf, type Overview, type OverviewOptions } from './monitoring/overview.ts';
@@ -141,7 +142,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     },
     cancelAll: (filter: JobFilter, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('admin.cancelAll()', async stores => {
-        checkUnsetConditions(stores.logger, 'admin.cancelAll()', checkedFilter(filter));
+        refuseUnset(checkedFilter(filter));
         return cancelAll(stores, filter, options);
       });
     },
@@ -182,7 +183,9 @@ async function auditPage(store: Store, filter: AuditFilter, options: MessagePage
 }
 
 function checkedAuditFilter(filter: AuditFilter): AuditFilter {
-  const { actors, actions, scope, targets, callId, from, before } = checkKnown(filter, knownFields);
+  const { actors, actions, scope, targets, callId, from, before } = refuseUnset(checkKnown(filter, knownFields), [
+    'scope',
+  ]);
   checkedList('actors', actors);
   checkedList('actions', actions, auditActions);
   checkedList('targets', targets);

@@ -1,8 +1,9 @@
 import { cancelAll, purgeFinished, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { familyOf, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
-import { checkedFilter, filterFieldsInScope, checkUnsetConditions } from './jobs/job-filter.ts';
+import { checkedFilter, filterFieldsInScope } from './jobs/job-filter.ts';
 import type { Clock } from '../core/basics/clock.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { refuseUnset } from '../core/basics/refuse-unset.ts';
 import { asOption, checkedId } from '../core/job/option-checks.ts';
 import { recurringControlOf, type RecurringControl, type RecurringWrites } from './recurring.ts';
 import { deadLettersOf, type DeadLetters, type ScopedDeadLetterFilter } from './dead-letters.ts';
@@ -183,16 +184,14 @@ export function controlOf(
     },
     cancelAll: (filter: Omit<JobFilter, 'scope'>, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('cancelAll()', async stores => {
-        const scoped = inScope(filter);
-        checkUnsetConditions(stores.logger, 'cancelAll()', filter);
+        const scoped = inScope(refuseUnset(filter));
         return cancelAll(stores, scoped, options);
       });
     },
     purge: (filter: Omit<JobFilter, 'scope'>, options: BulkOptions) => {
       return withStores('purge()', async stores => {
         const { scope } = control;
-        const scoped = inScope(filter);
-        checkUnsetConditions(stores.logger, 'purge()', filter);
+        const scoped = inScope(refuseUnset(filter));
         return purgeFinished(stores, scoped, options, done => ({ event: 'jobs_purged', scope, ...done }));
       });
     },

@@ -1,6 +1,7 @@
 import { listAdvice } from '../core/input/list-advice.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
+import { refuseUnset } from '../core/basics/refuse-unset.ts';
 import type { JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
@@ -18,7 +19,7 @@ import {
 } from './jobs/bulk.ts';
 import { FamilyRequeue } from './jobs/family-requeue.ts';
 import type { ChildrenOption } from './jobs/job-control.ts';
-import { checkedFilter, filterFieldsInScope, isListOf, checkUnsetConditions } from './jobs/job-filter.ts';
+import { checkedFilter, filterFieldsInScope, isListOf } from './jobs/job-filter.ts';
 import { listPage, type JobPage, type PageOptions } from './jobs/job-lists.ts';
 import { isWithChildren } from './jobs/requeue.ts';
 import type { ControlStores, WithStores } from './with-stores.ts';
@@ -91,10 +92,10 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
     filter: DeadLetterFilter,
     work: (found: JobFilter, stores: CallContext) => Promise<T>,
   ) => {
-    return withStores(`deadLetters.${operation}()`, async ({ jobs, events, logger }) => {
+    return withStores(`deadLetters.${operation}()`, async ({ jobs, events }) => {
       const found = filterOf(filter, scope);
       if (mutatingCalls.includes(operation)) {
-        checkUnsetConditions(logger, `deadLetters.${operation}()`, filter);
+        refuseUnset(filter);
       }
       if (filter.group === undefined) {
         return work(found, { jobs, events, lister: jobs, auditFilter: () => found });

@@ -2,7 +2,6 @@ import { listAdvice } from '../../core/input/list-advice.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { refuseUnset } from '../../core/basics/refuse-unset.ts';
-import type { Logger } from '../../core/basics/logger.ts';
 import { searchConditions, searchedTexts, type JobFilter } from '../../core/contracts/job-queries.ts';
 import {
   asOption,
@@ -107,9 +106,4 @@ function checkNames(field: 'queues' | 'names', values: readonly string[] | undef
     throw new InvalidOptionError(field, 'be an array of strings', values);
   }
   values?.forEach((value: string) => checkedText(field, value));
-}
-
-/** @throws InvalidOptionError for an `undefined` value */
-export function checkUnsetConditions(_logger: Logger, _operation: string, filter: object): void {
-  refuseUnset(filter);
 }

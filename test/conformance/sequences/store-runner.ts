@@ -256,5 +256,7 @@ function replaced<T>(value: T, replacements: ReadonlyMap<unknown, string>): T {
     return value.map((item: unknown) => replaced(item, replacements)) as T;
   }
 
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, replaced(item, replacements)])) as T;
+  // An idempotency key contains the id, which each store may have generated.
+  const entries = Object.entries(value).filter(([key]) => key !== 'idempotencyKey');
+  return Object.fromEntries(entries.map(([key, item]) => [key, replaced(item, replacements)])) as T;
 }

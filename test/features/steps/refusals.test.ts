@@ -36,7 +36,6 @@ const retried: Case[] = [
   ['members in a plain step', job => job.step('a', () => job.stageBatch(job.em, 'batch', [])), 'STEP', '`job.transactionalStep()`'],
   ['members after their wait', job => job.transactionalStep('c', em => job.stageBatch(em, 'batch', [])).then(() => job.waitForBatch('batch', aDay)).then(() => staging()(job)), 'STEP', 'takes no more members'],
   ['members under the name of a step', job => job.step('batch', ignore).then(() => staging()(job)), 'STEP', 'a new name'],
-  ['a member of another scope', staging(member.create(1, { scope: 'other' })), 'INVALID_SUBMISSION', '`{ scope: job.scope }`'],
   ['a member that is not kept', staging(member.create(1, { keep: 'nothing' })), 'INVALID_SUBMISSION', '`keep`'],
   ['a member that may be merged', staging(member.create(1, { dedupe: { key: 'k', while: 'waiting' } })), 'INVALID_SUBMISSION', '`dedupe`'],
   ['a member that is no submission', staging({}), 'INVALID_SUBMISSION', 'create('],
@@ -105,6 +104,13 @@ forEachStore(world => {
 
     expect(refusal).toMatchObject({ code: 'ATTEMPT_SETTLED' });
     expect(await world.stateOf('j')).toBe('succeeded');
+  });
+
+  test('a member of another scope fails the job permanently', async () => {
+    const error = await errorOf(world, staging(member.create(1, { scope: 'other' })));
+
+    expect(error).toMatchObject({ field: 'scope', message: expect.stringContaining('`{ scope: job.scope }`') });
+    expect(await world.jobs.get('j')).toMatchObject({ failureReason: 'permanent_error' });
   });
 
   test('a batch takes 100,000 members', async () => {
