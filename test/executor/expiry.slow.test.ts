@@ -81,18 +81,18 @@ forEachStore(app => {
     expect(app.log.of('job_expired')).toHaveLength(2);
   });
 
-  test('jobs from before the option expire, also during a pause, and hold their keys until it ends', async () => {
+  test('a job from before the option gives its key to a new job during a pause, and expires after it', async () => {
     const dedupe = { key: 'k' };
     await app.jobs.queues.pause('default');
     await submitLate(defineJob<null>()({ name: 'code' }), 'a', { dedupe });
     await run();
-    expect(await submit(code, 'b', { dedupe })).toMatchObject([{ created: false }]);
+    expect(await submit(code, 'b', { dedupe })).toMatchObject([{ created: true }]);
 
     await app.jobs.queues.resume('default');
     await run();
 
     expect(await get('a')).toMatchObject([expired]);
-    expect(await submit(code, 'b', { dedupe })).toMatchObject([{ created: true }]);
+    expect(await get('b')).toMatchObject([{ state: 'succeeded' }]);
   });
 
   test('a delay and the wait for a parent do not count', async () => {

@@ -3,6 +3,7 @@ import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { sha256 } from '../basics/text.ts';
+import { withExpiry, type Expiry } from './expiry.ts';
 import { readStored } from './stored-fields.ts';
 import { asSubmission, checkedName } from './option-checks.ts';
 
@@ -52,7 +53,7 @@ export function checkedDedupe(
   options: DedupeOptions,
   { after }: { readonly after: readonly string[] },
   hasExplicitId: boolean,
-  { hasSignals, expires }: { readonly hasSignals?: boolean; readonly expires?: boolean },
+  { hasSignals, expiry }: { readonly hasSignals?: boolean; readonly expiry?: Expiry | undefined },
 ): Dedupe {
   const dedupe = resolveDedupe(options);
   if (dedupe.while === 'waiting' && (hasExplicitId || after.length > 0)) {
@@ -63,13 +64,13 @@ export function checkedDedupe(
       "have neither `while: 'waiting'` nor `replace` for a job with `signals`, because a merge would lose them";
     throw new InvalidSubmissionError('dedupe', rule);
   }
-  if (dedupe.while === 'waiting' && expires) {
+  if (dedupe.while === 'waiting' && expiry) {
     const rule =
       "have neither `while: 'waiting'` nor `replace` for a job with `expiresAfter`, because a merge can give a new change an old due time";
     throw new InvalidSubmissionError('dedupe', rule);
   }
 
-  return dedupe;
+  return expiry === undefined ? dedupe : Object.freeze(withExpiry({ ...dedupe }, expiry));
 }
 
 const whyMergeable = "`dedupe.while: 'waiting'` or `dedupe.replace`, because a merge may delete the job";

@@ -22,10 +22,10 @@ export const expiryPrefix = 'Expired:';
 /** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
 const expiryField = Symbol.for('mikro-orm-jobs.definition.expiry');
 
-/** The internal fields of a definition with this `expiresAfter`. @throws InvalidOptionError */
-export function expiryFields(expiresAfter: Duration | undefined, hasSteps: boolean): object {
+/** @throws InvalidOptionError */
+export function checkedExpiry(expiresAfter: Duration | undefined, hasSteps: boolean): Expiry | undefined {
   if (expiresAfter === undefined) {
-    return {};
+    return undefined;
   }
 
   const afterMs = durationMs(expiresAfter, 'expiresAfter');
@@ -33,12 +33,17 @@ export function expiryFields(expiresAfter: Duration | undefined, hasSteps: boole
     throw new InvalidOptionError('expiresAfter', "be at least '1s' (a number means milliseconds)", expiresAfter);
   }
 
-  return { [expiryField]: Object.freeze({ afterMs: Math.round(afterMs), hasSteps }) };
+  return Object.freeze({ afterMs: Math.round(afterMs), hasSteps });
+}
+
+/** The internal fields of a definition with this expiry. */
+export function expiryFields(expiry: Expiry | undefined): object {
+  return expiry === undefined ? {} : { [expiryField]: expiry };
 }
 
 /** Lets `expiryOf()` read the expiry from an object, which neither stores nor shows it. */
-export function withExpiry<T extends object>(target: T, expiry: Expiry | undefined): T {
-  return expiry === undefined ? target : Object.defineProperty(target, expiryField, { value: expiry });
+export function withExpiry<T extends object>(target: T, expiry: Expiry): T {
+  return Object.defineProperty(target, expiryField, { value: expiry });
 }
 
 /** Takes a definition, or the `dedupe` of its submission. Undefined without `expiresAfter`. */

@@ -7,6 +7,7 @@ import { checkKnown } from '../basics/known-options.ts';
 import type { Logger } from '../basics/logger.ts';
 import type { Instant, Micros, SettableClock } from '../basics/clock.ts';
 import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
+import type { Expiry } from './expiry.ts';
 import {
   asSubmission,
   checkedId,
@@ -138,7 +139,7 @@ export interface SubmissionDefaults<Name extends string = string> extends Stored
   readonly hasSteps?: boolean;
   readonly hasSignals?: boolean;
   readonly subjectOf?: SubjectOf | undefined;
-  readonly expires?: boolean;
+  readonly expiry?: Expiry | undefined;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
 

@@ -4,6 +4,7 @@ import { rescheduled } from '../../adapter/store/given.ts';
 import { active, change, forEachStore, reindex, replacing, waiting, type Queue } from './queue.ts';
 
 const [hour, day] = [3_600_000, 86_400_000];
+const code = defineJob<number>()({ name: 'code.send', expiresAfter: '5m' });
 const sender = defineJob<null>()({ name: 'sender' });
 
 const ways: Array<[string, (q: Queue, job: Submission) => Promise<unknown>]> = [
@@ -37,6 +38,22 @@ forEachStore(queue => {
         expect(await ofKey()).toMatchObject([{ id, priority: 10, nextRunAt: q.in(hour) }]);
       },
     );
+
+    test('a job that is too late to start gives its key to a new one, and then expires', async () => {
+      const q = queue();
+      const sent: number[] = [];
+      const { job: late } = await q.jobs.submit(code.create(1, { dedupe: active }));
+      q.kit.clock.advance('5m');
+      await enqueue(q, code.create(2, { dedupe: active }));
+      q.kit.clock.advance('1s');
+
+      await enqueue(q, code.create(3, { dedupe: active }));
+      await enqueue(q, code.create(4, { dedupe: active }));
+      await q.kit.drain({ handlers: [q.jobs.handler(code, ({ payload }) => void sent.push(payload)) as never] });
+
+      expect(sent).toEqual([3]);
+      expect(await q.jobs.get(late.id)).toMatchObject({ state: 'failed', failureReason: 'retry_lifetime_expired' });
+    });
   });
 
   test.each([active, waiting])('a duplicate in the same call makes the first job urgent: %j', async dedupe => {

@@ -29,8 +29,8 @@ forEachStore(world => {
       { error: { message: expect.stringContaining('1,000 steps') } },
     ]);
     expect([await send('late'), await jobs.signal(device, 'j', 'reset').catch(refusedAnswer)]).toEqual([
-      'timed_out',
-      'timed_out',
+      'finished',
+      'finished',
     ]);
 
     await jobs.resurrect('j', { redo: [`prepare:${--steps}`] });
