@@ -120,7 +120,7 @@ export const layers: readonly Layer[] = [
     ],
     ['@mikro-orm/core'],
   ),
-  folder('adapter/steps', ofSteps, ['@mikro-orm/core', 'node:util']),
+  folder('adapter/steps', ofSteps, ['@mikro-orm/core']),
   folder(
     'adapter/environments',
     [...ofSteps, 'adapter/sql', 'adapter/silence', 'adapter/connection', 'adapter/store', 'adapter/steps'],
