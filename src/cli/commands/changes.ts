@@ -3,12 +3,12 @@ import { cancelOrWithdraw } from '../../admin/operator/queries/job.ts';
 import {
   activeStates,
   finishedStates,
+  jobStates,
   type BulkAnswer,
   type BulkOptions,
   type Jobs,
   type ScopedJobs,
 } from '../../index.ts';
-import { cancellableStates } from '../../core/job/states.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import type { Change } from './change-jobs.ts';
@@ -84,6 +84,8 @@ const resurrect: Change = {
     jobs.deadLetters.resurrect(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
   doneText: 'queued',
 };
+
+const cancellableStates = jobStates.filter(state => state !== 'succeeded');
 
 const cancel: Change = {
   name: 'cancel',

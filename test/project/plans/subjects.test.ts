@@ -26,7 +26,7 @@ function lookups(jobs: Jobs, orm: TestOrm, subject: string): Record<string, () =
   };
 }
 
-describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ driver, database }) => {
+describe.each(databases.filter(({ database }) => database.isMeasurable))('on $driver', ({ database }) => {
   test.each(['never analyzed', 'analyzed while empty', 'freshly analyzed'])(
     `%s: a lookup reads only its subject's rows among ${size} jobs`,
     async statistics => {
@@ -41,8 +41,6 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
           ...lookups(jobs, orm, 'order:42'),
           'list in one of many scopes': () => jobs.scope('').list({ subject: 'common' }),
           'cancel in one of many scopes': () => cancel('common'),
-          // On MySQL and MariaDB, the index doesn't tell which jobs have finished.
-          ...(['postgresql', 'sqlite'].includes(driver) && { 'cancel beside a long history': () => cancel('old') }),
         };
 
         let cost = 0;
