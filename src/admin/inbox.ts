@@ -1,4 +1,5 @@
-import { asDate, type Clock, type Instant } from '../core/basics/clock.ts';
+import { asDate, type Instant } from '../core/input/instant.ts';
+import type { Clock } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { refuseUnset } from '../core/basics/refuse-unset.ts';

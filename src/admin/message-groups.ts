@@ -1,4 +1,5 @@
-import { asDate, dateOf } from '../core/basics/clock.ts';
+import { epochMsOf } from '../core/input/instant.ts';
+import { dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { isStorable } from '../core/basics/text.ts';
 import type {
@@ -105,7 +106,7 @@ export function scopeOfGroup(
     names: only(name, filter.names),
     // The bound is exclusive, and `last` is truncated to milliseconds.
     ...(!withLater && {
-      before: new Date(Math.min(lastMs + 1, filter.before ? asDate(filter.before).getTime() : Infinity)),
+      before: new Date(Math.min(lastMs + 1, filter.before ? epochMsOf(filter.before) : Infinity)),
     }),
     isMember: ({ error }) =>
       error === undefined || (error === null ? patternHash === null : isPattern(groupPattern(error))),

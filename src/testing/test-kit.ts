@@ -1,5 +1,6 @@
+import type { Instant } from '../core/input/instant.ts';
 import { checkedInstant } from '../core/job/option-checks.ts';
-import { dateOf, latestInstant, microsOfMs, type Instant, type SettableClock } from '../core/basics/clock.ts';
+import { dateOf, latestInstant, microsOfMs, type SettableClock } from '../core/basics/clock.ts';
 import { parseJson } from '../core/input/parse-json.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';

@@ -2,12 +2,23 @@ import { expect, test } from '@jest/globals';
 import { InvalidOptionError } from '../../src/core/basics/errors.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import type { RunningJob } from '../../src/core/attempts/handler.ts';
+import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurring-options.ts';
 import { DrainLimitError } from '../../src/testing/index.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { charge, Entry, receipt, step, useShop } from './shop.ts';
 
 forEachDriver(driver => {
   const shop = useShop(driver);
+
+  test('an ambiguous declared schedule is refused, as by an executor', async () => {
+    const schedule = declaredSchedule(step, { label: 'noon' }, { cron: '0 12 * * ? *' }, 0);
+    const handler = withSchedule(
+      shop.step(async () => {}),
+      schedule,
+    );
+
+    await expect(shop.kit.drain({ handlers: [handler] })).rejects.toThrow('is ambiguous');
+  });
 
   test('the highest priority runs first, then what has been due longest, then the oldest, and never two at once', async () => {
     const { jobs, kit } = shop;

@@ -1,4 +1,4 @@
-import type { Instant } from '../../core/basics/clock.ts';
+import type { Instant } from '../../core/input/instant.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import type { JobFilter } from '../../core/contracts/job-queries.ts';

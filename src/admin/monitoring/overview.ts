@@ -1,4 +1,5 @@
-import { dateOf, microsOf, microsOfMs, type Clock, type Micros, type Instant } from '../../core/basics/clock.ts';
+import type { Instant } from '../../core/input/instant.ts';
+import { dateOf, microsOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { durationMs, type Duration } from '../../core/basics/duration.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';

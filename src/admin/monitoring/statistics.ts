@@ -1,4 +1,5 @@
-import { dateOf, microsOfMs, type Clock, type Micros, type Instant } from '../../core/basics/clock.ts';
+import type { Instant } from '../../core/input/instant.ts';
+import { dateOf, microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { addCounts, noCounts, numbersOf } from '../../core/monitoring/attempt-counts.ts';

@@ -1,4 +1,4 @@
-import { asDate } from '../../core/basics/clock.ts';
+import { asDate } from '../../core/input/instant.ts';
 import { isPreviewBound, type StartedReplay } from '../../core/internal-api/inbox-summary.ts';
 import {
   ReplayOutOfOrderError,

@@ -1,4 +1,4 @@
-import { asDate, type Instant } from '../../core/basics/clock.ts';
+import { epochMsOf, type Instant } from '../../core/input/instant.ts';
 import {
   activeStates,
   type BulkAnswer,
@@ -253,7 +253,7 @@ function filterOf({ values }: Invocation, change: Change, now: number): JobFilte
  * confirmed.
  */
 function asOf(now: number, filter: JobFilter): JobFilter {
-  const capped = (before?: Instant) => new Date(Math.min(before ? asDate(before).getTime() : Infinity, now + 1));
+  const capped = (before?: Instant) => new Date(Math.min(before ? epochMsOf(before) : Infinity, now + 1));
   const isFinished = filter.states!.every(state => !(activeStates as readonly JobState[]).includes(state));
 
   return {

@@ -1,4 +1,4 @@
-import { asDate } from '../../core/basics/clock.ts';
+import { asDate } from '../../core/input/instant.ts';
 import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, explainExactNames, jobFilterOf } from '../options/job-filter.ts';

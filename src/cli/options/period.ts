@@ -1,4 +1,4 @@
-import { asDate, type Instant } from '../../core/basics/clock.ts';
+import { asDate, type Instant } from '../../core/input/instant.ts';
 import type { OptionValues } from './option.ts';
 import { parseTime } from './parse-time.ts';
 

@@ -1,4 +1,4 @@
-import { asDate, type Instant } from '../../core/basics/clock.ts';
+import { asDate, type Instant } from '../../core/input/instant.ts';
 import { controlCharacters } from '../../core/input/invisible-characters.ts';
 import type { Invocation } from '../commands/command.ts';
 import { styled, type Span } from './span.ts';

@@ -1,4 +1,4 @@
-import type { Instant } from '../basics/clock.ts';
+import type { Instant } from '../input/instant.ts';
 import type { Duration } from '../basics/duration.ts';
 import type { FromJson } from '../basics/from-json.ts';
 import type { RetryPolicy } from '../job/retry-policy.ts';

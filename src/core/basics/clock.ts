@@ -1,3 +1,4 @@
+import { epochMsOf, type Instant } from '../input/instant.ts';
 import { InvalidOptionError } from './errors.ts';
 import { temporalTypeOf } from './time-mistakes.ts';
 
@@ -8,9 +9,6 @@ export type Micros = number;
 export const earliestInstant: Micros = 0;
 /** The latest time that the timestamp columns can hold: 2255-01-01T00:00:00Z, which is below 2^53 microseconds. */
 export const latestInstant: Micros = Date.UTC(2255, 0, 1) * 1000;
-
-/** A `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. The type compiles without TypeScript's `Temporal`. */
-export type Instant = Date | { readonly epochMilliseconds: number };
 
 export function isInstant(value: unknown): value is Instant {
   return value instanceof Date || ['Instant', 'ZonedDateTime'].includes(temporalTypeOf(value));
@@ -24,10 +22,9 @@ export function instantOf(value: unknown): Micros | null {
 
 /** Converts a `Date` or `Temporal` value to microseconds since the Unix epoch, in whole milliseconds. */
 export function microsOf(instant: Instant): Micros {
-  return ('getTime' in instant ? instant.getTime() : instant.epochMilliseconds) * 1000;
+  return epochMsOf(instant) * 1000;
 }
 
-export const asDate = (instant: Instant): Date => new Date(Math.round(microsOf(instant) / 1000));
 export const dateOf = (instant: Micros): Date => new Date(Math.floor(instant / 1000));
 export const microsOfMs = (ms: number): Micros => Math.round(ms * 1000);
 

@@ -1,4 +1,5 @@
-import { asDate, isInstant, microsOf, type Instant } from './clock.ts';
+import { asDate, type Instant } from '../input/instant.ts';
+import { isInstant, microsOf } from './clock.ts';
 import { delayInMs, type Duration } from './duration.ts';
 import { describeKey, InvalidOptionError, JobsError } from './errors.ts';
 import type { JobKey } from './job-key.ts';

@@ -1,4 +1,5 @@
-import type { Instant, Micros } from '../basics/clock.ts';
+import type { Instant } from '../input/instant.ts';
+import type { Micros } from '../basics/clock.ts';
 
 /** The operator actions in the audit trail: on jobs, queues, limit keys, recurring jobs and messages. */
 export const auditActions = [

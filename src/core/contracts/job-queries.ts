@@ -1,5 +1,6 @@
+import type { Instant } from '../input/instant.ts';
 import type { JobKey } from '../basics/job-key.ts';
-import type { Instant, Micros } from '../basics/clock.ts';
+import type { Micros } from '../basics/clock.ts';
 import type { FailureReason, FinishedState, JobState } from '../job/states.ts';
 import type { AttemptSnapshot, JobDetails, JobFamily, JobSnapshot } from '../job/snapshot.ts';
 import type { AuditQueries } from './audit-queries.ts';

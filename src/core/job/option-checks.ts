@@ -1,8 +1,9 @@
+import type { Instant } from '../input/instant.ts';
 import { timerMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError, shown } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { byteLength, isStorable, sha256, storable } from '../basics/text.ts';
-import { instantOf, type Instant, type Micros } from '../basics/clock.ts';
+import { instantOf, type Micros } from '../basics/clock.ts';
 import { refuseZoneless } from '../basics/time-mistakes.ts';
 import { isResultRef, resultRefRule } from './result.ts';
 import type { OnInterrupt } from './states.ts';

@@ -1,11 +1,12 @@
 import { v7 as uuidV7 } from 'uuid';
+import type { Instant } from '../input/instant.ts';
 import { storableBaggage } from '../basics/baggage.ts';
 import { delayInMs, type Duration } from '../basics/duration.ts';
 import { InvalidOptionError, InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import type { Logger } from '../basics/logger.ts';
-import type { Instant, Micros, SettableClock } from '../basics/clock.ts';
+import type { Micros, SettableClock } from '../basics/clock.ts';
 import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
 import type { Expiry } from './expiry.ts';
 import {

@@ -1,4 +1,5 @@
-import { microsOf, type Instant, type Micros } from '../../core/basics/clock.ts';
+import type { Instant } from '../../core/input/instant.ts';
+import { microsOf, type Micros } from '../../core/basics/clock.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { compareTexts } from '../../core/basics/text.ts';
 import {

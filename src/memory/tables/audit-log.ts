@@ -1,7 +1,8 @@
+import { asDate } from '../../core/input/instant.ts';
 import { entryOf, type AuditNote } from '../../core/rules/audit-note.ts';
 import type { AuditAnswer, AuditEntry, AuditFilter, DoneBy } from '../../core/contracts/audit-queries.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { asDate, dateOf, type Micros } from '../../core/basics/clock.ts';
+import { dateOf, type Micros } from '../../core/basics/clock.ts';
 import { Table, type Journal } from './table.ts';
 
 /** The audit trail of operator actions. */

@@ -1,4 +1,5 @@
-import { microsOf, type Instant } from '../../../core/basics/clock.ts';
+import type { Instant } from '../../../core/input/instant.ts';
+import { microsOf } from '../../../core/basics/clock.ts';
 import type { JobFilter, JobOrder, SearchPosition } from '../../../core/contracts/job-queries.ts';
 import { scopeHash } from '../../../core/job/option-checks.ts';
 import { finishedStates, isFinished, jobStates, type JobState } from '../../../core/job/states.ts';
