@@ -30,11 +30,11 @@ test('a microservice starts its jobs only once a `listen()` has succeeded', asyn
   await app.get(Jobs).submit(sendReceipt.create({ orderId: '1' }));
 
   await assert.rejects(app.listen(), { code: 'EADDRINUSE' });
-  assert.equal(await database.count('durable_job_executor'), 0);
+  assert.equal((await app.get(Jobs).admin.executors()).length, 0);
   assert.equal(await database.count(`durable_job where state = 'queued'`), 1);
 
   await once(occupant.close(), 'close');
   await app.listen();
-  assert.equal(await database.count('durable_job_executor'), 1);
+  assert.equal((await app.get(Jobs).admin.executors()).length, 1);
   await until(async () => (await database.count(`durable_job where state = 'succeeded'`)) === 1);
 });
