@@ -19,6 +19,7 @@ test('all loops of an idle executor together send less than one query per three 
   );
   expect(Object.keys(counts).sort()).toEqual([
     'claim',
+    'distinctExecutors',
     'dueRecurring',
     'lanes',
     'prune',

@@ -102,7 +102,7 @@ forEachStore(app => {
 
   test('the timeout ends claiming, lets running jobs finish, and still prunes', async () => {
     await app.jobs.submit(work.create('ok', { id: 'old' }));
-    await app.executor([handler()]).runUntilIdle();
+    await app.executor([handler()], { retention: { succeeded: '1h' } }).runUntilIdle();
     app.clock.advance(7_200_000);
     await app.jobs.submit([work.create('ok', { id: 'slow', priority: 1 }), work.create('ok', { id: 'left' })]);
     const timers = jest.spyOn(globalThis, 'setTimeout');

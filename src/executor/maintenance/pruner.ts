@@ -7,7 +7,7 @@ import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { ExecutorMetadata } from '../../core/rules/executor-metadata.ts';
-import { sharedRetention } from '../../core/rules/shared-retention.ts';
+import { sharedRetention } from './shared-retention.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
 

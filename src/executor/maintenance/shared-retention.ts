@@ -1,8 +1,8 @@
-import type { ResolvedRetention } from '../attempts/executor-options.ts';
-import type { StoredExecutors } from '../contracts/store.ts';
-import { finishedStates, type FinishedState } from '../job/states.ts';
-import { readStored } from '../job/stored-fields.ts';
-import type { ExecutorMetadata } from './executor-metadata.ts';
+import type { ResolvedRetention } from '../../core/attempts/executor-options.ts';
+import type { StoredExecutors } from '../../core/contracts/store.ts';
+import { finishedStates, type FinishedState } from '../../core/job/states.ts';
+import { readStored } from '../../core/job/stored-fields.ts';
+import type { ExecutorMetadata } from '../../core/rules/executor-metadata.ts';
 
 /** In milliseconds; `Infinity` means forever. */
 type Periods = Readonly<Record<keyof ResolvedRetention, number>>;
