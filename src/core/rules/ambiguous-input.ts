@@ -1,10 +1,9 @@
 import { InvalidOptionError } from '../basics/errors.ts';
-import type { RecurringStore } from '../contracts/recurring-store.ts';
+import type { RecurringJob, RecurringStore } from '../contracts/recurring-store.ts';
 import type { Store } from '../contracts/store.ts';
 import { isPadded } from '../input/invisible-characters.ts';
 import { scheduleAmbiguities } from '../input/schedule-advice.ts';
 import { jobStates } from '../job/states.ts';
-import type { DeclaredSchedule } from '../recurring/recurring-options.ts';
 
 /**
  * Refuses a cron expression or time zone that probably means other times, unless the stored schedule has it already:
@@ -14,7 +13,7 @@ import type { DeclaredSchedule } from '../recurring/recurring-options.ts';
  */
 export async function refuseAmbiguousSchedules(
   store: Pick<RecurringStore, 'getRecurring'>,
-  schedules: readonly DeclaredSchedule[],
+  schedules: ReadonlyArray<Pick<RecurringJob, 'scope' | 'id' | 'cron' | 'timeZone'>>,
 ): Promise<void> {
   for (const schedule of schedules) {
     for (const { option, reading } of scheduleAmbiguities(schedule)) {

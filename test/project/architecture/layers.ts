@@ -42,10 +42,10 @@ export const layers: readonly Layer[] = [
   ),
   folder('core/job', ['core/input', 'core/internal-api', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
   folder('core/messages', ['core/input', 'core/basics', 'core/job'], ['node:util', 'uuid']),
-  folder('core/contracts', ['core/internal-api', 'core/basics', 'core/job', 'core/messages'], []),
+  folder('core/contracts', ['core/input', 'core/internal-api', 'core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `admin`.
   folder('core/rules', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
-  folder('core/attempts', ['core/basics', 'core/job', 'core/contracts'], ['node:os']),
+  folder('core/attempts', ['core/input', 'core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // The state machine: pure functions whose patches the stores apply.
   folder('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/rules', 'core/attempts'], []),
   folder('core/recurring', ['core/input', 'core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
