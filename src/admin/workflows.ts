@@ -11,7 +11,7 @@ import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-round
 import { SignalRefusedError } from '../core/job/signal-refused.ts';
 import { checkedStepName, listedName, type SignalAnswer } from '../core/job/steps.ts';
 import { nextRound } from '../core/internal-api/keys.ts';
-import { cancelMembers, type MemberCancel } from '../core/rules/workflow-members.ts';
+import { cancelMembers, type MemberCancel } from '../core/workflows/cancel-members.ts';
 import { doneBy, type ActorOption } from './actor.ts';
 import type { JobControl } from './jobs/job-control.ts';
 import { checkedSignal, sendNextRound, sendSignal, signalValueText } from './steps.ts';

@@ -20,7 +20,7 @@ import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, cancellableStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
-import { afterCancel, type CancelStores } from '../../core/rules/workflow-members.ts';
+import { afterCancel, type CancelStores } from '../../core/workflows/cancel-members.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
 

@@ -6,7 +6,7 @@ import type { StoreCancelAnswer } from '../../core/contracts/operator-actions.ts
 import { emitCancelled } from '../../core/events/event-stream.ts';
 import { checkedReason, checkedText } from '../../core/job/option-checks.ts';
 import { cancellableStates } from '../../core/job/states.ts';
-import { afterCancel } from '../../core/rules/workflow-members.ts';
+import { afterCancel } from '../../core/workflows/cancel-members.ts';
 import { doneBy, type ActorOption } from '../actor.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { checkedFilter } from './job-filter.ts';

@@ -29,7 +29,7 @@ import {
 } from '../../core/job/option-checks.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
-import { afterCancel } from '../../core/rules/workflow-members.ts';
+import { afterCancel } from '../../core/workflows/cancel-members.ts';
 import { checkedActor, type ActorOption } from '../actor.ts';
 import { checkedRedo, stepControlOf, type StepControl } from '../steps.ts';
 import type { ControlStores, WithStores } from '../with-stores.ts';

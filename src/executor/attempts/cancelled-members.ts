@@ -5,7 +5,7 @@ import type { Store } from '../../core/contracts/store.ts';
 import type { EventEmitter } from '../../core/events/event-stream.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { sleep } from '../../core/loops/waiting.ts';
-import { finishCancel, runToEnd } from '../../core/rules/workflow-members.ts';
+import { finishCancel, runToEnd } from '../../core/workflows/cancel-members.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 const shortestDelayMs = 250;

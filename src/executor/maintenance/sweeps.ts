@@ -1,6 +1,6 @@
 import type { JobStore } from '../../core/contracts/job-store.ts';
 import type { MergingStore } from '../../core/contracts/store.ts';
-import { finishCancel, type MemberStores } from '../../core/rules/workflow-members.ts';
+import { finishCancel, type MemberStores } from '../../core/workflows/cancel-members.ts';
 import type { TaskProgress } from './maintenance.ts';
 
 /**

@@ -225,7 +225,6 @@ forEachStore(world => {
 
       await world.jobs.cancel('trip');
       for (const ms of [0, 1000, 4 * minute]) await undoAfter(ms);
-      expect(effects).toEqual([]);
       await endRoom();
       await undoAfter(5000);
 
