@@ -28,8 +28,8 @@ test('all loops of an idle executor together send less than one query per three 
     'renew',
     'resolve',
   ]);
-  // A prune by the defaults is four statements: batches, two states, and executors. `resolve` also sweeps batches.
-  expect(asked.length + 3 * counts.prune! + counts.resolve!).toBeLessThan(seconds / 3);
+  // A prune by the defaults is three statements, for batches and two states, unless an executor is old. `resolve` also sweeps batches.
+  expect(asked.length + 2 * counts.prune! + counts.resolve!).toBeLessThan(seconds / 3);
   expect(asked.length).toBeGreaterThan(seconds / 6);
 });
 

@@ -4,6 +4,7 @@ import type { Store } from '../../src/core/contracts/store.ts';
 import { Pruner } from '../../src/executor/maintenance/pruner.ts';
 import { defineJob, type Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
+import { openHost } from '../faults/hostile/host.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { Log } from './support/log.ts';
 import { ManualClock } from './support/manual-clock.ts';
@@ -28,6 +29,18 @@ forEachDriver(driver => {
   beforeEach(async () => void (world = await World.open(driver, { clock })));
   afterEach(() => world.close());
   servicesShare(() => world.jobs);
+});
+
+test('pruning sends no delete for executors while none is old', async () => {
+  const host = await openHost('sqlite');
+  const jobs = host.jobs as Jobs;
+
+  await jobs.executor({ handlers: [jobs.handler(named('mail'), () => {})] }).runUntilIdle();
+  await host.close();
+
+  const deletes = host.statements.filter(text => text.includes('delete from'));
+  expect(deletes).not.toEqual([]);
+  expect(deletes.filter(text => text.includes('durable_job_executor'))).toEqual([]);
 });
 
 function servicesShare(jobsOf: () => Jobs): void {

@@ -88,9 +88,10 @@ export function nextLeaseEnd(t: Tables, horizon: Micros) {
 
 /** Reads `StoredExecutors`. Each serverless run leaves a row, so there may be many with the same metadata. */
 export function distinctExecutors(t: Tables, recentFrom: Micros) {
-  return sql<{ id: string; metadata: string; is_recent: Numeric }>`
-    select max(id) as id, metadata,
-           max(case when state = 'active' or coalesce(lease_until, started_at) >= ${recentFrom} then 1 else 0 end) as is_recent
+  const isRecent = sql`case when state = 'active' or coalesce(lease_until, started_at) >= ${recentFrom} then 1 else 0 end`;
+
+  return sql<{ id: string; metadata: string; is_recent: Numeric; are_all_recent: Numeric }>`
+    select max(id) as id, metadata, max(${isRecent}) as is_recent, min(${isRecent}) as are_all_recent
     from ${t.executor} group by metadata
   `;
 }
