@@ -22,6 +22,17 @@ forEachDriver(driver => {
   };
   const statesOf = async () => (await on.jobs.admin.counts()).byState;
 
+  test('a cancel reaches a failed job that is ticked, but not one that merely matches', async () => {
+    for (const id of ['a', 'b']) await failJob(on, aSubmission({ id }));
+    on.clock.advance(1000);
+    const address = { page: 'bulk', view: 'all' };
+
+    await visitor.post(address, { action: 'bulk-cancel', confirmed: 'yes', until: '2031-01-01' });
+    await visitor.post(address, formOf(await visitor.post(address, { action: 'bulk-cancel', job: '["","a"]' })));
+
+    expect(await statesOf()).toMatchObject({ cancelled: 1, failed: 1 });
+  });
+
   describe('all matching jobs', () => {
     const address = { page: 'bulk', do: 'bulk-retry', view: 'failed' };
 

@@ -90,8 +90,9 @@ function checkOption(
 ): void {
   const option = Object.hasOwn(accepted, name) && rawName.startsWith('--') ? accepted[name] : undefined;
   if (option === undefined) {
-    if (name === 'children')
+    if (name === 'children') {
       throw usageError('--children was removed, because it is the default. Its opposite is --alone.');
+    }
     const suggestion = closest(name, Object.keys(accepted));
     throw usageError(
       `Unknown option ${rawName}${command === null ? '' : ` for \`${command.name}\``}.` +
