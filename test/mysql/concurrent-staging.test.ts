@@ -52,7 +52,7 @@ forEachServer(server => {
     async isolationLevel => {
       const prefix = randomUUID();
       const keyed = (client: number) => [
-        aJob(undefined, { dedupe: { key: `${prefix}-${client}` } }),
+        aJob(undefined, { dedupe: { key: `${prefix}-${client}-b` } }),
         aJob(undefined, { dedupe: { key: `${prefix}-${client}` } }),
       ];
       await on.jobs.submit(aJob());

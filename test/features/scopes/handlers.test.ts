@@ -129,6 +129,21 @@ forEachDriver(driver => {
 
   onEveryStore(() => world.jobs as unknown as MemoryJobs);
 
+  test('concurrent units of work each get the scope of the handler that calls them', async () => {
+    const { jobs } = world;
+    await jobs.submit(['acme', 'bolt', 'cora'].map(scope => charge.create({}, { scope })));
+    const handler = jobs.handler(charge, async ({ id, scope }) => {
+      await jobs.unitOfWork.consume({ id, name: 'paid', version: '1', content: '{}' }, 'billing', async unit => {
+        await unit.stage(receipt.create({}, { metadata: { scope } }));
+      });
+    });
+
+    await jobs.executor({ handlers: [handler], concurrency: 3 }).runUntilIdle();
+
+    const staged = (await jobs.admin.list({ names: [receipt.name] })).jobs;
+    expect(staged.map(({ scope, metadata }) => scope === metadata.scope)).toEqual([true, true, true]);
+  });
+
   test("the subscribers of a handler's message get its scope, unless a copy has changed the id", async () => {
     const { jobs } = world;
     await jobs.submit([charge.create({}, { scope: 'acme' }), charge.create('copy', { scope: 'bolt', id: 'copy' })]);
