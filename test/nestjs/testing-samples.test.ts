@@ -229,11 +229,11 @@ test('the HTTP 429 recipe of docs/rate-limiting.md resumes its key under the ten
   const kit = testJobs(jobs);
   const { resumeHandler, backOff } = await runSample<{
     resumeHandler: ReturnType<Jobs['handler']>;
-    backOff: (job: object, key: string, delayMs: number) => Promise<never>;
+    backOff: (key: string, delayMs: number) => Promise<never>;
   }>(sampleWith('docs/rate-limiting.md', 'backOff'), { defineJob, SnoozeError, jobs }, '{ resumeHandler, backOff }');
   const syncShop = defineJob()({ name: 'shop.sync', limit: { key: () => 'shopify:42', concurrency: 1 } });
   let calls = 0;
-  const sync = jobs.handler(syncShop, job => (calls++ === 0 ? backOff(job, 'shopify:42', 30_000) : undefined));
+  const sync = jobs.handler(syncShop, () => (calls++ === 0 ? backOff('shopify:42', 30_000) : undefined));
   const drain = () => kit.drain({ handlers: [sync, resumeHandler], middleware: tenants.middleware });
   await jobs.submit(syncShop.create({}, { scope: 'acme' }));
   await drain();
