@@ -13,6 +13,11 @@ const broken: Readonly<Record<string, string>> = {
   '1.6.0/stores.writing-a-store.md#2': 'every store honours `keep`, so it is no longer an ability',
 };
 
+/** The samples that still compile, but throw this error because of a break in the changelog. */
+const throwing: Readonly<Record<string, string>> = {
+  '1.6.0/reference.workflows.md#1': 'SignalRefusedError',
+};
+
 const folderOf = (release: string) => `test/released/${release}/samples`;
 
 test('the recorded samples compile, and those with a listed break fail to', () => {
@@ -35,7 +40,12 @@ test('the recorded samples compile, and those with a listed break fail to', () =
 describe.each(releasesWithPrograms)('the samples of %s', release => {
   test('return and store what they did in that release', async () => {
     const recorded = resultsIn(textOf(`${folderOf(release)}/results.jsonl`));
-    const expected = recorded.filter(([sample]) => !Object.hasOwn(broken, `${release}/${sample}`));
+    const expected = recorded
+      .filter(([sample]) => !Object.hasOwn(broken, `${release}/${sample}`))
+      .map(([sample, result]) => {
+        const error = throwing[`${release}/${sample}`];
+        return [sample, error === undefined ? result : { threw: expect.stringContaining(error) }] as const;
+      });
 
     const program = spawnNode('test/released/samples/run.ts', [release, ...expected.map(([sample]) => sample)]);
     await program.exited;
