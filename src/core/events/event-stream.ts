@@ -78,7 +78,7 @@ export class EventStream implements JobsEvents {
   #deliver(subscription: Subscription, event: JobsEvent): void {
     try {
       // A listener serves all tenants, also when a handler's call emits the event.
-      const answer: unknown = handlerScope.run({ scope: '' }, () => subscription.listener(event));
+      const answer: unknown = handlerScope.run('', () => subscription.listener(event));
       if (isThenable(answer)) {
         answer.then(undefined, (error: unknown) => this.#failed(subscription, error));
       }

@@ -38,7 +38,7 @@ import { traceContextOf, type TraceContext } from './trace-context.ts';
 export interface SubmissionOptions {
   /**
    * Separates jobs, for example by tenant: the same id in two scopes is two jobs. Compared byte for byte.
-   * `undefined` throws. A tenant's handler must set it beside `id` or `dedupe`, and a batch handler of tenants' jobs always.
+   * `undefined` throws. A tenant's handler must set it beside `id` or `dedupe`.
    * @default while a handler runs, its job's scope; otherwise ''
    */
   readonly scope?: string;

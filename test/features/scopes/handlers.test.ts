@@ -73,12 +73,12 @@ describe('in memory', () => {
     expect(await jobs.submit(inside)).toMatchObject({ job: { scope: 'acme' } });
   });
 
-  test('work that outlives a handler has no tenant', async () => {
+  test('a listener that outlives a handler keeps its tenant', async () => {
     const ended = latch();
-    const [later] = await inHandler('acme', () => [ended.opened.then(() => receipt.create({}, { id: 'a' }))]);
+    const [later] = await inHandler('acme', () => [ended.opened.then(() => receipt.create({}))]);
     ended.open();
 
-    expect(await later).toMatchObject({ scope: '' });
+    expect(await later).toMatchObject({ scope: 'acme' });
   });
 
   test("a listener of events has no tenant, even if a handler's call emits the event", async () => {
@@ -92,9 +92,9 @@ describe('in memory', () => {
   });
 
   test('another copy of the package finds the scope under a registered symbol', async () => {
-    const shared = Reflect.get(globalThis, Symbol.for('mikro-orm-jobs.handlerScope')) as { get(): object };
+    const shared = Reflect.get(globalThis, Symbol.for('mikro-orm-jobs.handlerScope')) as { get(): string };
 
-    expect(await inHandler('acme', () => ({ ...shared.get() }))).toEqual({ scope: 'acme' });
+    expect(await inHandler('acme', () => shared.get())).toBe('acme');
   });
 
   test('a message with an id needs a scope only if it has subscribers', async () => {
@@ -128,6 +128,21 @@ forEachDriver(driver => {
   afterEach(() => world.close());
 
   onEveryStore(() => world.jobs as unknown as MemoryJobs);
+
+  test("a tenant's commit waits for an unawaited cancel of a job that it has staged", async () => {
+    const { jobs } = world;
+    await jobs.submit(charge.create({}, { scope: 'acme' }));
+    const handler = jobs.handler(charge, job =>
+      job.transactional(async em => {
+        const staged = await jobs.stage(em, receipt.create({}));
+        void jobs.in(em).cancel(staged.job.id);
+      }),
+    );
+
+    await jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+    expect((await jobs.admin.list({ names: [receipt.name] })).jobs).toMatchObject([{ state: 'cancelled' }]);
+  });
 
   test('concurrent units of work each get the scope of the handler that calls them', async () => {
     const { jobs } = world;
@@ -202,6 +217,23 @@ function onEveryStore(jobsOf: () => MemoryJobs): void {
     expect(await jobs.scope('acme').get(job.id)).toMatchObject({ state: 'succeeded' });
   });
 
+  test("a tenant's handler finds a generated id in the default scope and in its own, but in no other", async () => {
+    const others = [receipt.create({}), receipt.create({}, { scope: 'bolt' })];
+    await jobs.submit([charge.create({}, { scope: 'acme', id: 'a' }), ...others]);
+    const answers: unknown[] = [];
+
+    await run([
+      jobs.handler(charge, async () => {
+        const { job } = await jobs.submit(receipt.create({}));
+        for (const id of [job.id, ...others.map(each => each.id), 'a']) answers.push(await jobs.cancel(id));
+        answers.push(await jobs.wait(job.id, { timeout: '1m' }), ...(await Array.fromAsync(jobs.watch(job.id))));
+      }),
+    ]);
+
+    const own = { scope: 'acme', state: 'cancelled' };
+    expect(answers).toMatchObject(['cancelled', 'cancelled', 'not_found', 'not_found', own, own]);
+  });
+
   test('a handler that must name the scope fails permanently, and enqueues nothing', async () => {
     await jobs.submit(charge.create({}, { scope: 'acme', id: 'a' }));
 
@@ -213,6 +245,7 @@ function onEveryStore(jobsOf: () => MemoryJobs): void {
 
   test.each<[string, () => Promise<unknown>]>([
     ['an undefined condition', () => jobs.scope('acme').cancelAll({ names: undefined }, { limit: 'all' })],
+    ['a subject without a scope', () => jobs.cancelBySubject('order:1')],
     ['a schedule of another scope', () => jobs.recurring.upsert('r', { every: '1h', job: receipt.create({}) })],
     ['a parent of another scope', () => jobs.submit(receipt.create({}, { after: [{ scope: '', id: 'p' }] }))],
   ])('%s fails a handler permanently', async (_, call) => {
@@ -224,10 +257,11 @@ function onEveryStore(jobsOf: () => MemoryJobs): void {
   });
 
   test.each([
-    ['names it', true, ['', 'acme', 'bolt']],
-    ["doesn't name it", false, ['']],
-  ])("a batch handler that %s enqueues no job into another tenant's scope", async (_, isNamed, scopes) => {
-    await jobs.submit(['', 'acme', 'bolt'].map(scope => charge.create({}, { scope })));
+    ['names it', true],
+    ["doesn't name it", false],
+  ])("a batch handler that %s enqueues jobs into its members' scope", async (_, isNamed) => {
+    const scopes = ['', 'acme', 'acme', 'bolt'];
+    await jobs.submit(scopes.map(scope => charge.create({}, { scope })));
     const batch = transactionalBatch({}, async (em: undefined, members: ReadonlyArray<{ scope: string }>) => {
       await jobs.stage(
         em,

@@ -5,7 +5,6 @@ import { loggableError } from '../../../core/basics/error-text.ts';
 import { SnoozeError } from '../../../core/basics/handler-errors.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { maxBatchBytes } from '../../../core/job/batching.ts';
-import { runForMembers } from '../../../core/job/job-scope.ts';
 import { runDetached } from '../../../core/loops/async-context.ts';
 import { Backoff, sleep } from '../../../core/loops/waiting.ts';
 import type { RunningAttempt } from '../running-attempt.ts';
@@ -209,8 +208,7 @@ export class JobBatchRunner<Em> {
 
     return parts.completion.commit(parts.lazy.em, async em => {
       const jobs = Object.freeze([batchedJob(member, job.payload, job.signal)]);
-      const returned = await runForMembers(jobs, () => awaitHandler(batching.work(em, jobs), member.run));
-      return resultsOf(returned, 1, definition)[0];
+      return resultsOf(await awaitHandler(batching.work(em, jobs), member.run), 1, definition)[0];
     });
   }
 

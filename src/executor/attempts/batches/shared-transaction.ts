@@ -5,7 +5,7 @@ import type { CompleteEnvironment, Tenant } from '../../../core/contracts/execut
 import type { LazyEm } from '../../../core/contracts/executor-environment.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
 import { callingAttempt } from '../../../core/job/calling-attempt.ts';
-import { runForMembers } from '../../../core/job/job-scope.ts';
+import { handlerScope } from '../../../core/job/job-scope.ts';
 import { completingJobs } from '../../../core/job/successors.ts';
 import { unlessAborted } from '../../../core/loops/waiting.ts';
 import type { JobsTelemetry } from '../../../core/telemetry/telemetry.ts';
@@ -110,7 +110,7 @@ export class SharedTransaction<Em> {
 
     // No member counts as the caller of `cancelBySubject()`. If that reaches one, the batch is split.
     const handle = () => awaitHandler(batching.work(em, Object.freeze(jobs)), this.#aborted);
-    const work = () => callingAttempt.run(undefined, () => runForMembers(jobs, handle));
+    const work = () => callingAttempt.run(undefined, () => handlerScope.run(jobs[0]!.scope, handle));
     return resultsOf(await completingJobs.run(attempts, () => runShared(em, work)), jobs.length, definition);
   }
 
