@@ -64,8 +64,9 @@ describeWith('nats-server', programs !== null)('with NATS', () => {
   const billing = (): Promise<ConsumerInfo> => manager.consumers.info('events', 'billing');
   const say = (id: string) => connection.publish('order.placed', JSON.stringify(aMessage({ id })));
   const consume = async (handle: (id: string, em: EntityManager) => Promise<void> | void, options = {}) => {
+    // One `Jobs` would refuse a second handler for the queue.
     const consumer = await broker.consume(
-      world.jobs,
+      { unitOfWork: world.jobs.unitOfWork },
       { stream: 'events', durable: 'billing', ...options },
       async ({ em }, { id }) => handle(id, em as never),
     );
