@@ -6,6 +6,7 @@ import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import { cancelJobIdIn, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
+import { failureJobOptionsOf } from '../core/job/failure-job.ts';
 import { schemaOf, type ResultOption } from '../core/job/result.ts';
 import { brokenRule, prepareValue } from '../core/job/stored-value.ts';
 import { SignalRefusedError } from '../core/job/signal-refused.ts';
@@ -188,7 +189,7 @@ export async function sendNextRound(
     round = Math.max(round + 1, free.round);
     const next = { ...signal, name: roundName(signal.name, round, free.isNumberedByHand) };
     const outcome = await store.signal(key, next);
-    if (outcome !== 'already_sent' && outcome !== 'conflict' && outcome !== 'timed_out') {
+    if (outcome !== 'already_sent' && outcome !== 'timed_out') {
       return reportOutcome(outcome, events, key, next);
     }
   }
@@ -241,6 +242,7 @@ export function checkedSignal(
     definition: definition.name,
     checkedBy: definition.version,
     isRepeated: isRepeatedSignal(definition, name),
+    hasFailureJob: failureJobOptionsOf(definition) !== undefined,
     name,
     value: signalValueText(name, value, signals[listed]!, keyless),
   };

@@ -46,10 +46,11 @@ export function readStepUsage(t: Tables, { byteLength }: SqlDialect, isOfJob: St
   `;
 }
 
-/** Reads a job's step with this name. */
+/** Reads a job's step with this name. `step_value` only tells whether there is a value. */
 export function readSignalStep(t: Tables, isOfJob: Statement, name: string) {
-  return sql<{ step_kind: StepKind; step_state: StepState; step_total: Numeric; step_value: string | null }>`
-    select s.kind as step_kind, s.state as step_state, s.total as step_total, s.value as step_value
+  return sql<{ step_kind: StepKind; step_state: StepState; step_total: Numeric; step_value: '' | null }>`
+    select s.kind as step_kind, s.state as step_state, s.total as step_total,
+           case when s.value is not null then '' end as step_value
     from ${t.step} s where ${isOfJob} and s.name = ${name}
   `;
 }

@@ -14,8 +14,7 @@ import { confirm } from './confirm.ts';
 
 const resultTexts = {
   sent: '✓ was sent the signal; `show` tells whether it accepted the value',
-  already_sent: 'has this signal already',
-  conflict: 'has this signal already, and keeps the first value',
+  already_sent: 'has this signal already, and keeps the first value',
   timed_out: 'has stopped waiting for this signal',
   finished: 'has finished',
   not_found: 'was not found',

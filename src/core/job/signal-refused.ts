@@ -2,14 +2,13 @@ import { describeKey, JobsError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { listedName, type SignalRefusal } from './steps.ts';
 
-const catchIt = 'Where that can happen, catch `SignalRefusedError` and check its `answer`.';
+const catchIt = 'Where that can happen, catch `SignalRefusedError`, inside any step, and check its `answer`.';
 
 const explanations: Readonly<Record<SignalRefusal, string>> = {
   not_found:
     "doesn't exist, or has another definition. Enqueue it first, and use `jobs.scope(…)` for a job with a scope.",
   timed_out: `has stopped waiting for it. ${catchIt}`,
   finished: `has ended, or is being cancelled. ${catchIt}`,
-  conflict: `already has it with another value. To send several values, list it in \`repeatedSignals\`. ${catchIt}`,
 };
 
 /**
@@ -22,8 +21,7 @@ export class SignalRefusedError extends JobsError {
   /**
    * - `not_found`: no job has this id and the definition's name.
    * - `timed_out`: the job has stopped waiting for this signal, or has 1,000 steps and can't begin another wait.
-   * - `finished`: the job has succeeded or expired, failed with a `PermanentError`, or was cancelled.
-   * - `conflict`: the job has this signal with another value, and keeps that.
+   * - `finished`: the job has succeeded or expired, failed with a `PermanentError` or an `onFailure` job, or was cancelled.
    */
   readonly answer: SignalRefusal;
 

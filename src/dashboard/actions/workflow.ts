@@ -18,8 +18,7 @@ export const signal: Action = {
     unchecked: successNotice(
       'The signal was sent. If its schema rejects the value, the job keeps waiting, and this page says why.',
     ),
-    already_sent: warningNotice('The job has this signal already.'),
-    conflict: warningNotice('The job has this signal already, and keeps the first value.'),
+    already_sent: warningNotice('The job has this signal already, and keeps the first value.'),
     timed_out: warningNotice('The job has stopped waiting for this signal.'),
     finished: warningNotice('The job has already finished.'),
     changed: warningNotice('The job has changed since you opened it. Nothing was sent.'),

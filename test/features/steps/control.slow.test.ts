@@ -72,7 +72,7 @@ forEachStore(kind => {
 
     test('keeps the first value of a name, and emits one event without it', async () => {
       expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('sent');
-      expect(await jobs.signal(review, 'a', 'approved', { by: 'bob' }).catch(refusedAnswer)).toBe('conflict');
+      expect(await jobs.signal(review, 'a', 'approved', { by: 'bob' })).toBe('already_sent');
       expect(await jobs.signal(review, 'a', 'approved', ann)).toBe('already_sent');
 
       expect(await jobs.steps('a', { payload: true })).toMatchObject([{ state: 'sent', valueText: '{"by":"ann"}' }]);

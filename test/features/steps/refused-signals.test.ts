@@ -10,6 +10,7 @@ import {
 import { testJobs } from '../../../src/testing/index.ts';
 import { useJobs } from '../../support/builders.ts';
 import { forEachDriver } from '../../support/orm.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 const order = defineWorkflow<null, unknown>()({ name: 'order', result: true, signals: { paid: true } });
 const paid = defineMessage<{ orderId: string }>()({ name: 'payment.received', key: null });
@@ -57,6 +58,25 @@ forEachDriver(driver => {
 
     expect(await on.jobs.get('send-early')).toMatchObject({ state: 'queued', failureCount: 1 });
     expect(await on.jobs.get('send-late')).toMatchObject({ state: 'interrupted', failureReason: 'permanent_error' });
+  });
+
+  test('a repeat with a new timestamp is no refusal, even after the workflow has ended', async () => {
+    await on.jobs.submit(order.create(null, { id: 'o' }));
+    await on.jobs.signal(order, 'o', 'paid', { at: 1 });
+    await runOrders();
+
+    expect(await on.jobs.signal(order, 'o', 'paid', { at: 2 })).toBe('already_sent');
+  });
+
+  test.each([
+    ['keeps a signal for its retry', {}, 'sent'],
+    ['refuses a signal if it has a failure job', { onFailure: defineJob<null>()({ name: 'release' }) }, 'finished'],
+  ])('a workflow that has run out of attempts %s', async (_, options, answer) => {
+    const failing = defineWorkflow<null>()({ name: 'failing', maxAttempts: 1, signals: { paid: true }, ...options });
+    await on.jobs.submit(failing.create(null, { id: 'o' }));
+    await testJobs(on.jobs).drain({ handlers: [on.jobs.handler(failing, () => Promise.reject(new Error('down')))] });
+
+    expect(await on.jobs.signal(failing, 'o', 'paid').catch(refusedAnswer)).toBe(answer);
   });
 
   const inJob = async (handler: Parameters<typeof on.jobs.executor>[0]['handlers'][number]) => {

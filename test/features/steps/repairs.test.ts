@@ -19,7 +19,7 @@ forEachStore(world => {
         world.jobs.sendSignal('audited', 'ok:1', { value, definition: review, actor: 'ops' }).catch(refusedAnswer);
 
       await expect(send('yes')).rejects.toMatchObject({ option: 'value' });
-      expect([await send(true), await send(true), await send(false)]).toEqual(['sent', 'already_sent', 'conflict']);
+      expect([await send(true), await send(true), await send(false)]).toEqual(['sent', 'already_sent', 'already_sent']);
 
       const { entries } = await world.jobs.admin.audit({ targets: ['audited'] });
       expect(entries.map(({ action, actor, details }) => [action, actor, details])).toEqual([

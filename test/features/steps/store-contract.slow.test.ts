@@ -236,7 +236,7 @@ forEachStore(queue => {
       await settle(succeeded(attempt));
 
       expect(await signal('approved', 'null')).toBe('already_sent');
-      expect(await signal('approved', '2')).toBe('conflict');
+      expect(await signal('approved', '2')).toBe('already_sent');
       expect(await signal('paid')).toBe('timed_out');
       expect(await signal('shipped')).toBe('finished');
       expect(await steps.history(owner)).toMatchObject([{ value: 'null' }, { value: null }]);
