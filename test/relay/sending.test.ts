@@ -49,7 +49,7 @@ forEachDriver(driver => {
     });
   });
 
-  if (driver === 'sqlite')
+  if (driver === 'sqlite') {
     test('a larger message that is stored already is sent', async () => {
       const document = JSON.stringify(aMessage({ id: 'old', content: 'x'.repeat(2 ** 25) }));
       await world.add([{ id: 'old' }]);
@@ -62,6 +62,7 @@ forEachDriver(driver => {
 
       expect(world.receiver.taken[0]!.document.length).toBe(document.length);
     });
+  }
 
   test('a message of a committed unit of work arrives unchanged, and its receipt is kept', async () => {
     world.receiver.answer = messages => messages.map(({ id }) => `got ${id}`);
