@@ -48,6 +48,7 @@ const resumeAfterMs = 5000;
  * stops them before anything else stops.
  */
 class Lifecycle implements OnModuleInit, OnApplicationBootstrap, OnModuleDestroy, Services {
+  readonly self: Services = this;
   readonly #runners: JobsRunner[] = [];
   readonly #bootstrapped = new Set<object>();
   #started: Promise<void> | null = null;

@@ -3,6 +3,8 @@ import { settlesWithin } from '../core/loops/waiting.ts';
 
 /** The executors, relays and consumers of one application. */
 export interface Services {
+  /** The object itself. Instrumentation such as `@nestjs/observe` puts a proxy in its place among the providers. */
+  readonly self: Services;
   /** Is called when an initialization begins. */
   reopen(): void;
   /** A second call settles together with the first. */
@@ -56,7 +58,7 @@ export function wrapApplications(token: new (...args: never[]) => Services): voi
 
   const servicesOf = ({ container }: Application) => {
     const providers = [...container.getModules().values()].map(({ providers }) => providers.get(token));
-    return providers.find(Boolean)?.instance as Services | undefined;
+    return (providers.find(Boolean)?.instance as Services | undefined)?.self;
   };
   const wrapClass = (prototype: object) => {
     if (wrapped.has(prototype)) return;

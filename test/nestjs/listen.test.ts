@@ -63,9 +63,9 @@ function appModule(options: JobsModuleOptions) {
 }
 
 /** An application that isn't initialized, with one queued job. */
-async function create() {
+async function create(options = {}) {
   const [broker, logger] = [new Broker(), new Log()];
-  const app = await NestFactory.create(appModule({ broker, logger }), { logger: false });
+  const app = await NestFactory.create(appModule({ broker, logger }), { logger: false, ...options });
   opened.push(app);
   const jobs = app.get(Jobs);
   await jobs.submit(charge.create({ orderId: '1' }));
@@ -86,6 +86,20 @@ test('a `listen()` that fails has claimed no job and consumed nothing, and logs 
   expect(logger.of('executor_started')).toEqual([]);
   expect(broker.log).toEqual([]);
   expect(logger.of('not_started')).toMatchObject([{ level: 'warn' }]);
+});
+
+test('a `listen()` that fails starts nothing if instrumentation has put proxies around the providers', async () => {
+  const get = (target: object, key: string) => {
+    const value: unknown = Reflect.get(target, key);
+    return typeof value === 'function' ? value.bind(target) : value;
+  };
+  const instanceDecorator = (each: object) =>
+    each?.constructor?.name === 'Lifecycle' ? new Proxy(each, { get }) : each;
+  const { app, logger } = await create({ instrument: { instanceDecorator } });
+
+  await expect(app.listen(takenPort, host)).rejects.toMatchObject({ code: 'EADDRINUSE' });
+
+  expect(logger.of('executor_started')).toEqual([]);
 });
 
 test('`listen()` resolves with the server once everything has started', async () => {
