@@ -151,6 +151,21 @@ describe('the address check', () => {
     });
   });
 
+  test('sends nothing if a patch of `node:http` replaces the agent that checks', async () => {
+    resolving(['127.0.0.1']);
+    const { request } = http;
+    const patched = (to: URL, options: object, done: () => void) => request(to, { ...options, agent: false }, done);
+    const spy = jest.spyOn(http, 'request').mockImplementation(patched as never);
+
+    const sending = send({ url: urlAt('patched.localhost') }).finally(() => spy.mockRestore());
+
+    await expect(sending).rejects.toMatchObject({
+      code: 'PERMANENT',
+      message: expect.stringContaining('allowPrivate'),
+    });
+    expect(received).toEqual([]);
+  });
+
   test('refuses to bypass a proxy, which `allowPrivate` uses', async () => {
     const asked: unknown[] = [];
     const proxy = http.createServer((request, response) => response.writeHead(502).end(void asked.push(request.url)));

@@ -46,7 +46,10 @@ export async function postToPublic({ url, headers, body }: SignedRequest, signal
     const request = client.request(url, { method: 'POST', headers: sent, agent, signal }, resolve);
     // After a 101 response, Node emits nothing but `close`.
     request.on('error', reject).on('close', () => reject(new Error('The connection closed without a response.')));
-    request.end(body);
+    // Packages such as `global-agent` replace the agent, and with it the check.
+    const used = Reflect.get(request, 'agent') as object | undefined;
+    if (used === agent) request.end(body);
+    else request.destroy(uncheckableError(used?.constructor.name ?? 'another agent'));
   });
 
   return {
@@ -66,9 +69,11 @@ export function isPublicAddress(address: string): boolean {
 function refuseProxy(): void {
   const dispatcher = Reflect.get(globalThis, Symbol.for('undici.globalDispatcher.2')) as object | undefined;
   const name = dispatcher?.constructor.name ?? '';
-  if (!/Proxy|Mock/.test(name)) return;
+  if (/Proxy|Mock/.test(name)) throw uncheckableError(name);
+}
 
-  throw permanentRefusal(
+function uncheckableError(name: string): Error {
+  return permanentRefusal(
     `The webhook's address can't be checked, because this process sends requests through \`${name}\`. ` +
       'Make the proxy refuse internal addresses, and pass `allowPrivate: true` to use it.',
   );
