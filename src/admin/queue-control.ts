@@ -41,9 +41,9 @@ export interface QueueControl {
 
 export function queueControlOf(withStores: WithStores): QueueControl {
   const change = (operation: string, name: string, set: (queues: QueueStore) => Promise<void>) => {
-    return withStores(`queues.${operation}()`, async ({ queues, jobs }) => {
+    return withStores(`queues.${operation}()`, async ({ queues, jobs, recurring }) => {
       checkedText('name', name);
-      await refuseAmbiguousQueue(jobs, 'name', name, () => isRestricted(queues, name));
+      await refuseAmbiguousQueue({ jobs, recurring }, 'name', name, () => isRestricted(queues, name));
       await set(queues);
 
       return loadOf(jobs, name);

@@ -26,13 +26,13 @@ export async function refuseAmbiguousSchedules(
 }
 
 /**
- * Refuses a name that looks like a badly split list, unless a stored job has it or `isInUse` says so. It isn't trimmed
+ * Refuses a name that looks like a badly split list, unless a stored job or schedule has it or `isInUse` says so. It isn't trimmed
  * or split, because a queue may have exactly that name.
  *
  * @throws InvalidOptionError
  */
 export async function refuseAmbiguousQueue(
-  store: Store,
+  { jobs, recurring }: { readonly jobs: Store; readonly recurring: RecurringStore },
   option: string,
   queue: string,
   isInUse: () => boolean | Promise<boolean>,
@@ -44,7 +44,11 @@ export async function refuseAmbiguousQueue(
 
   // Each state has its own index, whereas a query for all of them scans the whole table.
   for (const state of jobStates) {
-    if ((await store.counts({ queues: [queue], states: [state] })).length > 0) return;
+    if ((await jobs.counts({ queues: [queue], states: [state] })).length > 0) return;
+  }
+  for (let page = await recurring.pageOfRecurring(null, 200); page.length > 0;) {
+    if (page.some(({ template }) => template.queue === queue)) return;
+    page = await recurring.pageOfRecurring(page.at(-1)!, 200);
   }
   const advice = `No job is in that queue, and names are matched exactly, ${problem}`;
   throw new InvalidOptionError(option, 'name a queue unambiguously', queue, { advice });

@@ -77,6 +77,14 @@ forEachStore(app => {
     expect(await queues.list()).toMatchObject([{ name: 'slow reports' }]);
   });
 
+  test('an ambiguous name of a queue that only a schedule has is accepted', async () => {
+    await app.jobs.recurring.upsert('monthly', { cron: '@monthly', job: sync.create(null, { queue: 'Smith, Inc' }) });
+
+    await app.jobs.queues.pause('Smith, Inc');
+
+    expect(await app.jobs.queues.list()).toMatchObject([{ name: 'Smith, Inc', isPaused: true }]);
+  });
+
   test('a queue with an ambiguous name can be paused while it has jobs, and resumed after they have gone', async () => {
     const { queues } = app.jobs;
     await app.jobs.submit(sync.create(null, { id: 'only', queue: 'a,b' }));
