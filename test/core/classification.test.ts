@@ -60,7 +60,7 @@ describe('library errors', () => {
   });
 
   test('other library errors get no special classification', () => {
-    expect(classify(new InvalidSubmissionError('after', 'name stored jobs'), now)).toEqual(transient);
+    expect(classify(new InvalidSubmissionError('priority', 'be an integer'), now)).toEqual(transient);
   });
 
   test('an error from another copy of this package is recognised by its symbol', () => {

@@ -69,6 +69,7 @@ forEachDriver(driver => {
     class MsSqlPlatform extends Platform {}
     class MsSqlDriver {}
     const em = {
+      config: orm.config,
       getContext: () => orm.em,
       getMetadata: () => orm.em.getMetadata(),
       getPlatform: () => new MsSqlPlatform(),
