@@ -11,6 +11,7 @@ import {
   type Signal,
   type StepStore,
 } from '../core/contracts/step-store.ts';
+import { predatesBatch } from '../core/job/batch-id.ts';
 import { isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { firstRoundNames, isClosedRound, roundName, wasAwaited, type StoredRounds } from '../core/job/signal-rounds.ts';
@@ -234,10 +235,14 @@ class MemoryBatchStore implements BatchStore {
     const isWanted = (member: StoredJob) => {
       return database.ownersOf(member).some(owner => owner.finishedAt === null && owner.cancelRequestedAt === null);
     };
+    const isOlder = (member: StoredJob) =>
+      database.members.batchesOf(member).every(id => predatesBatch(member.createdAt, id));
 
     for (const { batchId } of database.steps.of({ scope, id: ownerId }).filter(({ kind }) => kind === 'batch')) {
       const jobs = database.members.of(scope, batchId!).flatMap(id => database.jobs.get({ scope, id }) ?? []);
-      yield jobs.filter(job => !isWanted(job)).map(job => ({ id: job.id, status: memberStatusOf(job) }));
+      yield jobs
+        .filter(job => !isWanted(job) && !isOlder(job))
+        .map(job => ({ id: job.id, status: memberStatusOf(job) }));
     }
   }
 

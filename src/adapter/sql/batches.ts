@@ -207,6 +207,9 @@ export function ownersAmong(t: Tables, scopeHash: string, ids: readonly string[]
   `;
 }
 
+/** `created_at` is null for a deleted job. */
+export type MemberRow = Member & { is_wanted: Flag; created_at: Numeric | null; first_batch_id: string };
+
 /** A page of a batch's members, by id. `is_wanted`: one of its owners is active, and has no cancel request. */
 export function pageOfMembers(
   t: Tables,
@@ -217,7 +220,7 @@ export function pageOfMembers(
 ) {
   const member = { scopeHash: 'm.scope_hash', id: 'm.parent_id' };
 
-  return sql<Member & { is_wanted: Flag }>`
+  return sql<MemberRow>`
     select m.parent_id as id,
            coalesce((
              select case when j.state = 'succeeded' then null
@@ -225,6 +228,10 @@ export function pageOfMembers(
                          when j.state = 'running' then 'stopping' end
              from ${t.job} j where j.scope_hash = m.scope_hash and j.id = m.parent_id
            ), 'ended') as status,
+           (select j.created_at from ${t.job} j where j.scope_hash = m.scope_hash and j.id = m.parent_id) as created_at,
+           (
+             select min(case when ${isBatch('d.job_id')} then d.job_id end) ${dependenciesBy(t, 'parent_id', member)}
+           ) as first_batch_id,
            ${hasOwner(t, dependenciesBy, member, sql`(o.finished_at is null and o.cancel_requested_at is null)`)} as is_wanted
     from (
       select d.scope_hash, d.parent_id

@@ -7,7 +7,6 @@ import type { Tables } from './tables.ts';
 /** The columns that the statements below and `readExecutors` read. A role may have privileges on only some columns. */
 export const readColumns = {
   step: ['scope_hash', 'job_id', 'job_created_at', 'name', 'kind', 'value'],
-  failedStep: ['kind', 'state'],
   attempt: ['scope_hash', 'job_id', 'ordinal', 'state'],
   executor: ['id', 'name', 'host', 'state', 'lease_until', 'started_at', 'metadata'],
 } as const;
@@ -21,19 +20,6 @@ export function stepValues(t: Tables, jobs: readonly RecordRow[], name: string, 
   const lookup = sql`
     select s.value from ${t.step} s ${t.syntax.useIndex('primary')}
     where s.scope_hash = k.scope_hash and s.job_id = k.id and s.job_created_at = k.number and s.name = ${name} ${lock}
-  `;
-
-  return lookUpEach(t, numberedBy('created_at', jobs), lookup);
-}
-
-/** Reads the last error of each of these jobs that has failed steps, all of which are `done`. */
-export function errorsAfterCatch(t: Tables, jobs: readonly RecordRow[]) {
-  const lookup = sql`
-    select j.last_error from ${t.job} j
-    where j.scope_hash = k.scope_hash and j.id = k.id and (
-      select max(s.state) from ${t.step} s ${t.syntax.useIndex('primary')}
-      where s.scope_hash = k.scope_hash and s.job_id = k.id and s.job_created_at = k.number and s.kind = 'failure'
-    ) = 'done'
   `;
 
   return lookUpEach(t, numberedBy('created_at', jobs), lookup);

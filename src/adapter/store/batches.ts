@@ -2,6 +2,7 @@ import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import type { BatchStore, Member, PendingJob } from '../../core/contracts/step-store.ts';
+import { predatesBatch } from '../../core/job/batch-id.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import { isFinished } from '../../core/job/states.ts';
@@ -23,6 +24,7 @@ import {
   pendingMember,
   stateAndLimitKey,
   type BatchKey,
+  type MemberRow,
   type ProbedBatch,
 } from '../sql/batches.ts';
 import { isPermissionDenied } from '../sql/database-errors.ts';
@@ -93,10 +95,12 @@ export class MikroOrmBatchStore implements BatchStore {
     for (const { batch_id: batchId } of await runIfStepsReadable(this.#deps, batchIdsOf(tables, hashedKey(owner)))) {
       const batch = keyOf(owner.scope, batchId);
       for (let after: string | undefined = ''; after !== undefined;) {
-        const page: Array<Member & { is_wanted: unknown }> = await read(
+        const page: MemberRow[] = await read(
           pageOfMembers(tables, dialect.dependenciesBy, batch, after, membersPerPage),
         );
-        yield page.filter(member => !member.is_wanted);
+        yield page.filter(
+          member => !member.is_wanted && !predatesBatch(Number(member.created_at), member.first_batch_id),
+        );
         after = page[membersPerPage - 1]?.id;
       }
     }

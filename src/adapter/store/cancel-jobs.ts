@@ -2,24 +2,22 @@ import type { Micros } from '../../core/basics/clock.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
+import type { Canceller } from '../../core/job/calling-attempt.ts';
 import {
   cancelJobIdIn,
   cancellingMark,
   cancelRow,
   cancelRows,
   isCancellation,
-  isCompensated,
   type CancelJobOptions,
   type Compensation,
 } from '../../core/job/cancel-job.ts';
-import { isFinished } from '../../core/job/states.ts';
 import { storedFailureOf } from '../../core/job/stored-fields.ts';
 import { cancelJobLookup, storedCancelJob } from '../../core/rules/executor-metadata.ts';
 import { cancelsBegunJob } from '../../core/transitions/executor-transitions.ts';
 import type { Transition } from '../../core/transitions/transition.ts';
 import {
   endedLastAttempts,
-  errorsAfterCatch,
   firstBatches,
   readColumns,
   revisions,
@@ -40,8 +38,7 @@ type Deps = Pick<TransitionDeps, 'session' | 'dialect'>;
 
 /**
  * Finds the cancel jobs (`onCancel`) of jobs that have begun. A workflow stores the option with its steps. One whose last
- * attempt predates the option follows the active executors, as all do for an executor that can't read steps. A failed workflow
- * that has been undone already gets none.
+ * attempt predates the option follows the active executors, as all do for an executor that can't read steps.
  */
 export async function declaredCancelJobs(
   deps: Deps,
@@ -51,40 +48,19 @@ export async function declaredCancelJobs(
   const values = await readCancelRows(deps, run, jobs, cancelRows.declared);
   const stored = jobs.map(job => storedCancelJob(values?.get(job)));
 
-  const failed = jobs.filter(({ state }) => isFinished(state));
-  const executors = stored.includes(null) || failed.length > 0 ? await metadataOfActiveExecutors(deps, run) : [];
+  const executors = stored.includes(null) ? await metadataOfActiveExecutors(deps, run) : [];
   for (const id of new Set(values === null ? jobs.flatMap(job => job.executor_id ?? []) : [])) {
     // The executor that ran the job may have died.
     executors.push((await run(readExecutorMetadata(deps.session.tables, id)))[0]?.metadata);
   }
   const lookup = cancelJobLookup(executors);
 
-  const declared = new Map(
+  return new Map(
     jobs.flatMap((job, index) => {
       const options = stored[index] ?? lookup(job);
       return options === null ? [] : [[job, options] as const];
     }),
   );
-
-  const withdrawn = failed.filter(job => declared.has(job));
-  const errors = await readErrorsAfterCatch(deps, run, withdrawn);
-  for (const job of withdrawn) {
-    // Version 1.6 didn't store `isFailureJob`.
-    const isFailureJob = declared.get(job)!.isFailureJob ?? lookup(job)?.isFailureJob;
-    const errorAfterCatch = errors.get(job);
-    if (isCompensated({ reason: job.failure_reason, isFailureJob, errorAfterCatch })) declared.delete(job);
-  }
-  return declared;
-}
-
-async function readErrorsAfterCatch({ session: { tables }, dialect }: Deps, run: Run, jobs: readonly RecordRow[]) {
-  const columns = [...readColumns.step, ...readColumns.failedStep];
-  if (jobs.length === 0 || !(await dialect.hasTable(run, tables.step, 'select', columns))) {
-    return new Map<RecordRow, string>();
-  }
-
-  const read = errorsAfterCatch(tables, jobs);
-  return valuesByJob(jobs, (await run.readCommitted?.(read)) ?? (await run(read)));
 }
 
 async function metadataOfActiveExecutors({ session: { tables }, dialect }: Deps, run: Run): Promise<unknown[]> {
@@ -98,7 +74,8 @@ async function metadataOfActiveExecutors({ session: { tables }, dialect }: Deps,
 }
 
 /**
- * Those of the jobs that these transitions cancel, and that have a batch.
+ * Those of the jobs that these transitions cancel, and that have a batch. With a `canceller`, that includes
+ * running jobs, because their settlement won't know it.
  *
  * @throws SchemaMissingError for an operator's cancel that can't see whether a job has members or `onCancel`
  */
@@ -106,10 +83,12 @@ export async function cancelledOwners(
   deps: Deps,
   run: Run,
   transitions: ReadonlyArray<Transition<unknown> & { readonly row: RecordRow }>,
+  canceller: Canceller | undefined,
 ): Promise<RecordRow[]> {
   const { tables } = deps.session;
   const cancels = transitions.filter(each => cancelsBegunJob(Number(each.row.attempt_count), each));
-  const jobs = cancels.map(({ row }) => row);
+  const requests = transitions.filter(({ row, job }) => canceller && row.state === 'running' && job?.cancelRequestedAt);
+  const jobs = [...cancels, ...requests].map(({ row }) => row);
   if (jobs.length > 0 && (await mayReadSteps(deps, run))) {
     return [...valuesByJob(jobs, await readCurrent(deps, run, jobs, lock => firstBatches(tables, jobs, lock))).keys()];
   }
@@ -126,6 +105,21 @@ export async function markOwners(deps: Deps, run: Run, owners: readonly RecordRo
   for (const some of slicesOf(owners, queriesPerUnion)) {
     const rows = some.map(owner => ({ ...cancellingMark, ...stepKeyOf(owner, cancellingMark.name) }));
     await run(upsertSteps(deps.session.tables, rows, now, ['total', 'batch_id']));
+  }
+}
+
+/** Writes the row `cancelRows.cancelled`. Without a `canceller`, it keeps that of the cancel request. */
+export async function recordCancels(
+  deps: Deps,
+  run: Run,
+  jobs: readonly RecordRow[],
+  canceller: Canceller | undefined,
+  now: Micros,
+): Promise<void> {
+  const row = cancelRow(cancelRows.cancelled, canceller ?? null);
+  for (const some of (await mayReadSteps(deps, run)) ? slicesOf(jobs, queriesPerUnion) : []) {
+    const rows = some.map(job => ({ ...row, ...stepKeyOf(job, row.name) }));
+    await run(upsertSteps(deps.session.tables, rows, now, [canceller ? 'value' : 'total']));
   }
 }
 

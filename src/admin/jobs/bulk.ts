@@ -16,6 +16,7 @@ import {
 } from '../../core/events/event-stream.ts';
 import type { JobsEvent } from '../../core/events/events.ts';
 import { timeLimited } from '../../core/internal-api/keys.ts';
+import { cancelledByCaller } from '../../core/job/calling-attempt.ts';
 import { checkedReason } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { activeStates, cancellableStates, finishedStates, type FinishedState } from '../../core/job/states.ts';
@@ -174,7 +175,7 @@ export type ChangeMany = (
 
 function cancelMany(stores: CancelStores, how: { readonly reason?: string }, getActor: BulkActor): ChangeMany {
   const cancel = changeMany(getActor, {
-    apply: (keys, by) => stores.jobs.cancelAll(keys, { ...how, ...by }),
+    apply: (keys, by) => stores.jobs.cancelAll(keys, { ...how, ...by, ...cancelledByCaller() }),
     isChanged: isCancelled,
     emit: (key, answer, { actor }) => emitCancelled(stores.events, key, answer, { ...how, actor }),
   });
@@ -235,10 +236,10 @@ function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Cha
 }
 
 /**
- * Cancels matching jobs that have no cancel request yet. Dead letters need `states`, `subject` or `ids`, so that emptying
+ * Cancels matching jobs that have no cancel request of their own. Dead letters need `states`, `subject` or `ids`, so that emptying
  * a queue keeps them. Cancel jobs (`onCancel`) inherit their original's subject and metadata, so a repeated call would
  * cancel the compensation. Only `names` or `ids` select them. With `subject`, that holds for failure jobs too, as in
- * `cancelBySubject()`: a withdrawn workflow may rely on its failure job to undo it.
+ * `cancelBySubject()`: a workflow without `onCancel` may rely on its failure job to undo it.
  */
 export async function cancelAll(
   stores: Pick<ControlStores, 'jobs' | 'events' | 'logger'>,
@@ -258,9 +259,13 @@ export async function cancelAll(
       const spared = new Set(
         isNamed ? [] : (await jobs.cancelJobsAmong(page, filter.subject !== undefined)).map(keyText),
       );
-      return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
+      return page.filter(job => mayRun(job) && !spared.has(keyText(job)));
     },
   });
+}
+
+function mayRun({ cancelRequestedAt, failureReason }: JobSnapshot): boolean {
+  return cancelRequestedAt === null || failureReason === 'cancelled_by_parent';
 }
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {

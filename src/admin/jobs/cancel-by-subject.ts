@@ -1,4 +1,4 @@
-import { callingAttempt } from '../../core/job/calling-attempt.ts';
+import { cancelledByCaller } from '../../core/job/calling-attempt.ts';
 import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { refuseUnset } from '../../core/basics/refuse-unset.ts';
@@ -41,10 +41,14 @@ export async function cancelBySubject(
   const { jobs, events } = stores;
   const { names, reason, actor } = refuseUnset(checkKnown(options, ['names', 'reason', 'actor']), ['names']);
   const filter = { scope, subject: checkedText('subject', subject), names, states: cancellableStates };
-  const how = { reason: checkedReason(reason), ...doneBy({ actor }), onlyIf: checkedFilter(filter) };
+  const how = {
+    reason: checkedReason(reason),
+    ...doneBy({ actor }),
+    onlyIf: checkedFilter(filter),
+    ...cancelledByCaller(),
+  };
   // A cancel request for the calling job would stop it, and roll back its transaction with the other cancellations.
-  const caller = callingAttempt.get();
-  const own = caller?.isOver ? undefined : caller?.attempt;
+  const own = how.canceller;
 
   const ids = await jobs.idsOfSubject(filter, maxJobs + 1);
   if (ids.length > maxJobs) {

@@ -14,6 +14,7 @@ import type {
   RunNowAnswer,
 } from '../../core/contracts/operator-actions.ts';
 import { cancelAndEmit, markSucceededAndEmit, resurrectAndEmit, retryAndEmit } from '../../core/events/event-stream.ts';
+import { cancelledByCaller } from '../../core/job/calling-attempt.ts';
 import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { limitKeysOf } from '../../core/job/limit.ts';
 import type { JobLogLine } from '../../core/job/log.ts';
@@ -75,7 +76,8 @@ export interface SingleJobs extends StepControl {
    * cancelled all the same, so that bulk retries skip it and it frees its ordered key. The call is idempotent.
    *
    * The members of a workflow's batches are cancelled too, at any depth, after the commit and before the call or your
-   * commit resolves. After a crash, executors finish that. A member that another active workflow shares is spared.
+   * commit resolves. After a crash, executors finish that. It spares the calling attempt, and a member that
+   * existed before its batch or that another active workflow shares.
    *
    * @param options.reason free text, up to 1 KiB as UTF-8
    */
@@ -96,7 +98,8 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
-   * none. Jobs that were cancelled because of it are requeued too. It takes its `dedupe` key again, or returns `duplicate`.
+   * none. Jobs that were cancelled because of it are requeued too, its batch members when it starts. It takes its
+   * `dedupe` key again, or returns `duplicate`; an interrupted job with a limit key then runs without it.
    *
    * @throws InvalidOptionError for an invalid option, or a cancelled workflow that has had its `onCancel` job
    */
@@ -193,7 +196,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
       return withStores('cancel()', async stores => {
         const key = keyOf(id);
         const { reason, actor } = checkKnown(options, ['reason', 'actor']);
-        const how = { reason: checkedReason(reason), ...actorOf(actor) };
+        const how = { reason: checkedReason(reason), ...actorOf(actor), ...cancelledByCaller() };
         const answer = await cancelAndEmit(stores.jobs, stores.events, key, how);
         await afterCancel(stores, [key], how);
 

@@ -92,7 +92,10 @@ export interface BatchStore {
   count(scope: string, batch: Pick<Checkpoint, 'batchId' | 'total'>): Promise<BatchCounts>;
   /** Those of the jobs that have a batch. */
   ownersAmong(scope: string, ids: readonly string[]): Promise<string[]>;
-  /** Yields the members of a job's batches in pages, except those that an active owner without a cancel request has. */
+  /**
+   * Yields the members of a job's batches in pages, except those that an active owner without a cancel request has, and
+   * those that are older than their first batch.
+   */
   releasedMembers(owner: JobKey): AsyncIterable<readonly Member[]>;
   /** Some of the jobs that have the mark of their cancel's commit (see `cancellingMark`). */
   markedOwners(limit: number): Promise<JobKey[]>;

@@ -161,7 +161,6 @@ function checkedOptions(options: Partial<CancelJobOptions>): CancelJobOptions {
     keep: checkedKeep(options.keep),
     lifetimeMs: typeof options.lifetimeMs === 'number' ? options.lifetimeMs : null,
     ...(options.hasLimit === true && { hasLimit: true }),
-    ...(options.isFailureJob === true && { isFailureJob: true }),
   };
 }
 

@@ -162,7 +162,7 @@ function unlessCancelRequested<const Result>(
   always: Unconditional,
   intended: Outcome<Result>,
 ): Transition<Result | 'cancelled'> {
-  const { result, job, attempt } = stored.cancelRequestedAt === null ? intended : cancelled(now);
+  const { result, job, attempt } = stored.cancelRequestedAt === null ? intended : cancelled(stored, now);
   if (job === undefined) {
     return { result };
   }
@@ -174,12 +174,16 @@ function unlessCancelRequested<const Result>(
   };
 }
 
-function cancelled(now: Micros): Outcome<'cancelled'> {
+function cancelled(stored: JobRecord, now: Micros): Outcome<'cancelled'> {
   const failureReason = 'cancel_requested';
 
   return {
     result: 'cancelled',
-    job: { ...enter('cancelled', now), failureReason, resultRef: null },
+    job: {
+      ...enter('cancelled', now),
+      failureReason: stored.failureReason === 'cancelled_by_parent' ? stored.failureReason : failureReason,
+      resultRef: null,
+    },
     attempt: { state: 'cancelled', failureReason },
   };
 }
@@ -251,7 +255,7 @@ export function cancelsBegunJob(attemptCount: number, { job }: Transition<unknow
 
 /** A failure or cancel job with a new id. The store takes its payload, metadata and trace context from the original. */
 export function failureSubmission(
-  { hasLimit, isFailureJob: _, ...options }: CancelJobOptions,
+  { hasLimit, ...options }: CancelJobOptions,
   { scope, failureLimitKey }: { readonly scope: string; readonly failureLimitKey?: string | null },
   failure: JobFailure,
   now: Micros,

@@ -18,6 +18,7 @@ import {
   type RunNowAnswer,
 } from '../contracts/operator-actions.ts';
 import type { Redo } from '../contracts/step-store.ts';
+import type { CancelledBy } from '../job/calling-attempt.ts';
 import { compensationRefusal } from '../job/cancel-job.ts';
 import { isRealKey, limitKeysOf } from '../job/limit.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
@@ -40,28 +41,33 @@ import {
  * the children that wait for the job, and notifies executors.
  */
 export interface OperatorAction<Result> {
-  readonly options: DoneBy & Conditional & Redo;
+  readonly options: DoneBy & Conditional & Redo & CancelledBy;
   /** Whether `decide` reads the optional fields of its context, so that the store must load them. */
   readonly isRequeue?: boolean;
   readonly decide: (job: JobRecord, context: TransitionContext) => Transition<Result>;
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
 
-/** Cancels a job that could still run or be retried, or stores a cancel request on a running one. The first request is kept. */
+/**
+ * Cancels a job that could still run or be retried, or stores a cancel request on a running one. The first request is
+ * kept. With `isWithOwner`, the job gets the reason `cancelled_by_parent`, and returns with the owner of its batch.
+ */
 export function cancel(
-  options: { readonly reason?: string | null } & DoneBy & Conditional,
+  options: { readonly reason?: string | null; readonly isWithOwner?: boolean } & DoneBy & Conditional & CancelledBy,
 ): OperatorAction<StoreCancelAnswer> {
   return {
     options,
     decide(job, { now }) {
       const request = { cancelRequestedAt: now, cancelReason: options.reason ?? null, ...changedBy(options) };
+      const failureReason = options.isWithOwner ? 'cancelled_by_parent' : 'cancel_requested';
+      // With its old reason, a retry of the parent or the owner would bring it back.
+      const replacesReason = job.failureReason === 'cancelled_by_parent' && !options.isWithOwner;
       if (job.state === 'failed' || job.state === 'interrupted') {
         // It keeps its reason, so that a repeated cancel doesn't claim that the work was prevented.
         return { result: 'withdrawn', job: { ...enter('cancelled', now), ...request } };
       }
-      if (isCancelledByParent(job)) {
-        // With its old reason, a retry of the parent would bring it back.
-        return { result: 'cancelled', job: { ...request, failureReason: 'cancel_requested' } };
+      if (isCancelledByParent(job) || (job.state === 'cancelled' && replacesReason)) {
+        return { result: 'cancelled', job: { ...request, failureReason } };
       }
       if (isFinished(job.state)) {
         // A bulk call must not count a job that another call has cancelled.
@@ -69,15 +75,16 @@ export function cancel(
         return { result: job.state === 'cancelled' && isRepeated ? 'cancelled' : 'finished' };
       }
       if (job.state === 'running') {
-        return { result: 'requested', ...(job.cancelRequestedAt === null && { job: request }) };
+        const first: JobPatch = options.isWithOwner ? { ...request, failureReason } : request;
+        const repeated = replacesReason ? { failureReason: null } : undefined;
+        const patch = job.cancelRequestedAt === null ? first : repeated;
+        return { result: 'requested', ...(patch && { job: patch }) };
       }
 
-      return {
-        result: 'cancelled',
-        job: { ...enter('cancelled', now), ...request, failureReason: 'cancel_requested' },
-      };
+      return { result: 'cancelled', job: { ...enter('cancelled', now), ...request, failureReason } };
     },
-    auditNote: (job, result) => noteOf('cancel', job, result === 'withdrawn' ? 'cancelled' : result, options),
+    auditNote: (job, result) =>
+      noteOf('cancel', job, result === 'withdrawn' ? 'cancelled' : result, { reason: options.reason }),
   };
 }
 
@@ -231,9 +238,9 @@ export class DescendantList {
   }
 }
 
-/** Excludes jobs that were cancelled explicitly, which have a different failure reason. */
-export function isCancelledByParent({ state, failureReason }: JobRecord): boolean {
-  return state === 'cancelled' && failureReason === 'cancelled_by_parent';
+/** Excludes jobs that were cancelled explicitly or with the owner of their batch, which have a cancel request. */
+export function isCancelledByParent({ state, failureReason, cancelRequestedAt }: JobRecord): boolean {
+  return state === 'cancelled' && failureReason === 'cancelled_by_parent' && cancelRequestedAt === null;
 }
 
 /** Whether a job's descendants are requeued only if the job itself is: true with a repaired payload or `onlyIf`. */
@@ -259,13 +266,14 @@ function requeued(
   if (parents === 'dead') {
     return { result: 'parents_not_succeeded' };
   }
-  if (dedupeKey?.isHeld) {
+  // An interrupted job may hold an ordered key, behind which its duplicate waits.
+  if (dedupeKey?.isHeld && !(job.state === 'interrupted' && isRealKey(job.limitKey))) {
     return { result: 'duplicate' };
   }
 
   const state = parents === 'ready' ? 'queued' : 'awaiting';
   const budget = options.budget === 'fresh' && freshBudget(job);
-  const key = dedupeKey && { heldKey: dedupeKey.hash };
+  const key = dedupeKey?.isHeld === false && { heldKey: dedupeKey.hash };
   return { result: state, job: { state, ...changes, ...budget, ...key, ...noOutcome, ...changedBy(options) } };
 }
 

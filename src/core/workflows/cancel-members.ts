@@ -4,6 +4,9 @@ import type { DoneBy } from '../contracts/audit-queries.ts';
 import type { BriefWait } from '../contracts/step-store.ts';
 import type { Store } from '../contracts/store.ts';
 import { emitCancelled, isCancelled, type EventEmitter } from '../events/event-stream.ts';
+import type { CancelledBy, Canceller } from '../job/calling-attempt.ts';
+import { cancelRows } from '../job/cancel-job.ts';
+import { readStored } from '../job/stored-fields.ts';
 import { nextTurn } from '../loops/waiting.ts';
 
 export interface MemberStores {
@@ -18,7 +21,7 @@ export interface CancelStores extends MemberStores {
   readonly afterCommit?: (work: (stores: CancelStores) => Promise<void>) => void;
 }
 
-export interface MemberCancel extends DoneBy, BriefWait {
+export interface MemberCancel extends DoneBy, BriefWait, CancelledBy {
   readonly reason?: string | undefined;
 }
 
@@ -64,11 +67,22 @@ export async function afterCancel(
 export async function* finishCancel(stores: MemberStores, owner: JobKey, how: MemberCancel): Pages {
   const job = await stores.jobs.get(owner);
   if (job?.cancelRequestedAt) {
-    return yield* cancelPages(stores, owner, { ...how, reason: job.cancelReason ?? undefined });
+    const canceller = await cancellerOf(stores.jobs, owner);
+    return yield* cancelPages(stores, owner, { ...how, reason: job.cancelReason ?? undefined, canceller });
   }
 
   await stores.jobs.steps.batches.unmarkOwner(owner);
   return { changed: 0, status: 'ended' };
+}
+
+export async function cancellerOf({ steps }: MemberStores['jobs'], job: JobKey): Promise<Canceller | undefined> {
+  const [row] = await steps.historyIfReadable(job, cancelRows.cancelled);
+  return readStored(row?.value, value => value as Canceller | null) ?? undefined;
+}
+
+export async function isStillRunning(jobs: MemberStores['jobs'], { scope, id, attempt }: Canceller): Promise<boolean> {
+  const job = await jobs.get({ scope, id });
+  return job?.state === 'running' && job.attemptCount === attempt;
 }
 
 /** Cancels the members of a job that has finished, or has a cancel request. */
@@ -92,17 +106,25 @@ async function* cancelPages({ jobs, events }: MemberStores, { scope, id: rootId 
   const { batches } = jobs.steps;
   const owners = new Set([rootId]);
   let [changed, isStopping, isComplete] = [0, false, true];
+  const { canceller } = how;
   let callId: string | null | undefined;
 
   for (const id of owners) {
     for await (const members of batches.releasedMembers({ scope, id })) {
       const keys = members.filter(({ status }) => status === 'uncancelled').map(({ id }) => ({ scope, id }));
+      // A cancel request would roll back the canceller's next transaction. The mark stays, in case it doesn't succeed.
+      const own = canceller?.scope === scope ? keys.findIndex(key => key.id === canceller.id) : -1;
+      if (own >= 0 && (await isStillRunning(jobs, canceller!))) {
+        keys.splice(own, 1);
+        isComplete = false;
+      }
       if (keys.length > 0 && how.actor) {
         const details = { filter: { batchOf: rootId } };
         callId ??= await jobs.noteCall({ actor: how.actor, action: 'cancel', scope, details });
       }
 
-      const answers = await jobs.cancelAll(keys, { ...how, callId: callId ?? undefined });
+      const withOwner = { ...how, callId: callId ?? undefined, isWithOwner: true };
+      const answers = await jobs.cancelAll(keys, withOwner);
       keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
       changed += answers.filter(isCancelled).length;
       isStopping ||= answers.includes('requested') || members.some(({ status }) => status === 'stopping');

@@ -5,7 +5,7 @@ import type { Store } from '../../core/contracts/store.ts';
 import type { EventEmitter } from '../../core/events/event-stream.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { sleep } from '../../core/loops/waiting.ts';
-import { finishCancel, runToEnd } from '../../core/workflows/cancel-members.ts';
+import { cancellerOf, finishCancel, isStillRunning, runToEnd } from '../../core/workflows/cancel-members.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 const shortestDelayMs = 250;
@@ -21,8 +21,8 @@ interface Parts {
 }
 
 /**
- * Keeps a cancel job (`onCancel`) from overtaking the batch members of its workflow. It also cancels those that a crash,
- * an operator's retry or a process of an older release has left. Call it before the handler.
+ * Keeps a cancel job (`onCancel`) from overtaking the batch members of its workflow, or the failure job that has cancelled
+ * it. It also cancels the members that a crash, an operator's retry or an older release has left. Call it before the handler.
  *
  * @returns until when to snooze the job; null if it may start
  */
@@ -31,6 +31,11 @@ export async function snoozeForMembers(parts: Parts, { attempt, signal }: Runnin
   const workflow = { scope: attempt.scope, id: attempt.failure!.id };
 
   try {
+    // That job may be compensating too, and two at once could both find something to undo.
+    const canceller = await cancellerOf(store, workflow);
+    if (canceller?.failureOf === workflow.id && (await isStillRunning(store, canceller))) {
+      return clock.now() + microsOfMs(1000);
+    }
     if ((await store.steps.batches.ownersAmong(workflow.scope, [workflow.id])).length === 0) return null;
 
     const pages = finishCancel({ jobs: store, events }, workflow, { waitsBriefly: true });

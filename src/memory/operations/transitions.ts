@@ -6,12 +6,12 @@ import type { NotEnded, RecoverAnswer, Recovery, ReleaseAnswer } from '../../cor
 import type { Descendants, FamilyAnswer } from '../../core/contracts/operator-actions.ts';
 import type { Redo } from '../../core/contracts/step-store.ts';
 import { isRequeued } from '../../core/events/event-stream.ts';
+import type { CancelledBy } from '../../core/job/calling-attempt.ts';
 import {
   cancelJobIdIn,
   cancellationOf,
   cancelRow,
   cancelRows,
-  isCompensated,
   type CancelJobOptions,
   type Compensation,
 } from '../../core/job/cancel-job.ts';
@@ -112,9 +112,16 @@ function applyAction<Result>(
   if (job !== undefined) {
     writeJob(database, stored, job, now, onFinish);
     redoSteps(database, key, options, now);
+    if (job.cancelRequestedAt) recordCancel(database, key, options, now);
     database.audit.note(options, auditNote(stored, result), now);
   }
   return result;
+}
+
+function recordCancel({ steps }: MemoryDatabase, key: JobKey, { canceller }: CancelledBy, now: Micros): void {
+  if (steps.of(key).some(({ kind }) => kind === 'batch') || (canceller && steps.get(key, cancelRows.enqueued))) {
+    steps.put(key, { ...cancelRow(cancelRows.cancelled, canceller ?? null), createdAt: now, updatedAt: now });
+  }
 }
 
 function compensationOf({ jobs, steps }: MemoryDatabase, job: StoredJob): Compensation | undefined {
@@ -278,23 +285,12 @@ function withFailureJob<Result>(
 
 /**
  * Returns the `onCancel` job that the workflow has stored with its steps. A workflow that last ran before its
- * definition had `onCancel` has stored none, so it gets the one that the active executors declare. A failed workflow
- * that has been undone already gets none.
+ * definition had `onCancel` has stored none, so it gets the one that the active executors declare.
  */
 function declaredCancelJob({ steps, executors }: MemoryDatabase, job: StoredJob): CancelJobOptions | null {
   const active = executors.all().filter(({ state }) => state === 'active');
   const stored = storedCancelJob(steps.get(job, cancelRows.declared)?.value);
-  const options = stored ?? cancelJobLookup(active.map(({ metadata }) => metadata))(job);
-  if (options === null || !isFinished(job.state)) {
-    return options;
-  }
-
-  const failures = steps.of(job).filter(({ isFailure }) => isFailure);
-  const hasCaught = failures.length > 0 && failures.every(({ state }) => state === 'done');
-  const errorAfterCatch = hasCaught ? (job.lastError ?? undefined) : undefined;
-  return isCompensated({ reason: job.failureReason, isFailureJob: options.isFailureJob, errorAfterCatch })
-    ? null
-    : options;
+  return stored ?? cancelJobLookup(active.map(({ metadata }) => metadata))(job);
 }
 
 function insertFailureJob(

@@ -1,7 +1,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import type { BatchStore } from '../../../src/core/contracts/step-store.ts';
 import { EventStream } from '../../../src/core/events/event-stream.ts';
-import { MemberSweep } from '../../../src/executor/maintenance/sweeps.ts';
+import { MemberSweep, sweepMembers } from '../../../src/executor/maintenance/sweeps.ts';
 import { defineJob, defineWorkflow, InvalidOptionError, PermanentError, type JobOf } from '../../../src/index.ts';
 import { testJobs } from '../../../src/testing/index.ts';
 import { aborted, latch } from '../../executor/support/latch.ts';
@@ -166,25 +166,122 @@ forEachStore(world => {
     expect(await world.stateOf('room')).toBe('cancelled');
   });
 
-  test('a retried owner counts its cancelled members, and waits for those that were retried too', async () => {
-    const counts: unknown[] = [];
+  test.each([
+    ['id', { id: 'own' }],
+    ['`dedupe` key', { dedupe: { key: 'k' } }],
+  ])('an older job that became a member through its %s outlives the workflow', async (_, same) => {
+    await world.jobs.submit(room.create(null, { id: 'own', ...same }));
+    const members = [room.create(null, { id: 'room' }), room.create(null, same)];
     const handler = await given(world, async job => {
-      await job.transactionalStep('a', em =>
-        job.stageBatch(em, 'batch', [room.create(null, { id: 'room' }), member.create(1)]),
-      );
-      counts.push(await job.waitForBatch('batch', aDay));
+      await job.transactionalStep('a', em => job.stageBatch(em, 'batch', members));
+      await job.waitForBatch('batch', aDay);
     });
     await world.drain(handler);
+
     await world.jobs.cancel('j');
 
-    await world.jobs.retry('room');
-    await world.jobs.retry('j');
-    await world.drain(handler, world.jobs.handler(room, ignore));
-
-    expect(counts).toMatchObject([{ total: 2, succeeded: 1, cancelled: 1 }]);
+    expect(await statesOf('room', 'own')).toEqual(['cancelled', 'queued']);
   });
 
-  test('`cancelWorkflow()` in a failure job waits for the running members, and the job stays failed', async () => {
+  test.each<[string, () => Promise<unknown>]>([
+    ['cancel()', () => world.jobs.cancel('trip')],
+    ['cancelAll()', () => world.jobs.admin.cancelAll({ ids: ['trip'] }, all)],
+    ['cancelBySubject()', () => world.jobs.scope('').cancelBySubject('order')],
+    ['cancelWorkflow()', () => world.jobs.cancelWorkflow('trip')],
+  ])('a member that cancels an owner with `%s` commits, and the cancel jobs wait for it', async (_, cancel) => {
+    const { submit, undoAfter, effects } = tripsOf(world);
+    const [cancelled, swept] = [latch(), latch()];
+    await submit(1);
+    await world.start([
+      world.jobs.handler(room, async job => {
+        await cancel().finally(cancelled.open);
+        await swept.opened;
+        await job.transactional(async () => void effects.push('sold out'));
+      }),
+    ]);
+    await cancelled.opened;
+
+    await sweepMembers({ jobs: world.jobs.store, events: new EventStream(world.log) });
+    await undoAfter(0).finally(swept.open);
+    await world.settled('room');
+    await undoAfter(5000);
+
+    expect([await world.stateOf('room'), effects[0], effects.length]).toEqual(['succeeded', 'sold out', 3]);
+  });
+
+  describe('a retried owner', () => {
+    test.each<[string, () => Promise<unknown>]>([
+      ['retry()', () => world.jobs.retry('trip')],
+      ['a bulk retry', () => world.jobs.deadLetters.resurrect({ ids: ['trip'], includeCancelled: true }, all)],
+    ])('brings back its members at any depth after %s', async (_, retry) => {
+      const level = defineWorkflow<Levels>()({ name: 'level', steps: ['stage', 'parts', 'nap'] });
+      const handler = world.jobs.handler(level, async job => {
+        const part = job.payload === 0 ? room.create(null, { id: 'room' }) : level.create(job.payload - 1);
+        await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
+        // The middle level succeeds before the cancel.
+        if (job.payload !== 1) await job.sleep('nap', '1h');
+      });
+      await world.jobs.submit(level.create(2, { id: 'trip' }));
+      await world.drain(handler);
+      await world.jobs.cancel('trip');
+      expect(await world.stateOf('room')).toBe('cancelled');
+
+      await retry();
+      await world.drain(handler);
+
+      expect(await world.stateOf('room')).toBe('queued');
+    });
+
+    test('brings back the children of its members, but no member that was cancelled on purpose', async () => {
+      const members = ['room', 'before', 'after', 'by-id'].map(id => room.create(null, { id }));
+      const counts: unknown[] = [];
+      const handler = await given(world, async job => {
+        await job.transactionalStep('a', em => job.stageBatch(em, 'batch', members));
+        counts.push(await job.waitForBatch('batch', aDay));
+      });
+      await world.drain(handler);
+      await world.jobs.submit(member.create(1, { id: 'child', after: [members[0]!] }));
+      for (const id of ['before', 'j', 'after']) await world.jobs.cancel(id);
+      await world.jobs.admin.cancelAll({ ids: ['by-id'] }, all);
+
+      await world.jobs.resurrect('j');
+      await world.drain(handler, world.jobs.handler(room, ignore));
+
+      expect([counts, await world.stateOf('child')]).toMatchObject([[{ succeeded: 1, cancelled: 3 }], 'queued']);
+    });
+
+    test('waits for a member that is still stopping, and then runs it again', async () => {
+      const { withRunningRoom, endRoom, handlers, effects } = tripsOf(world, tour);
+      await withRunningRoom();
+      await world.jobs.cancel('trip');
+      await world.jobs.resurrect('trip');
+
+      await world.drain(handlers.tour).finally(endRoom);
+      world.clock.advance(1000);
+      await world.drain(handlers.tour, handlers.room);
+      await until(async () => (await world.stateOf('room')) === 'succeeded');
+
+      expect(effects).toEqual(['reserved', 'reserved']);
+    });
+  });
+
+  test("a member of a cancelled owner doesn't return with a parent", async () => {
+    const parent = member.create(1, { id: 'parent' });
+    await world.jobs.submit(parent);
+    const child = room.create(null, { id: 'room', after: [parent] });
+    const handler = await given(world, async job => {
+      await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [child]));
+      await job.waitForBatch('batch', aDay);
+    });
+    await world.drain(handler);
+    for (const id of ['j', 'parent']) await world.jobs.cancel(id);
+
+    await world.jobs.retry('parent');
+
+    expect(await statesOf('parent', 'room')).toEqual(['queued', 'cancelled']);
+  });
+
+  test('`cancelWorkflow()` in a failure job waits for the running members, and withdraws the job', async () => {
     const { handlers, effects, endRoom } = tripsOf(world);
     const giveUp = defineJob<Levels>()({ name: 'give-up', timeout: 400 });
     const options = { steps: ['stage', 'parts'], maxAttempts: 1, onFailure: giveUp, onCancel: undo } as const;
@@ -208,7 +305,7 @@ forEachStore(world => {
     await endRoom();
     await until(() => effects.length === 2);
 
-    expect([effects, await world.stateOf('trip')]).toEqual([['reserved', 'undone'], 'failed']);
+    expect([effects, await world.stateOf('trip')]).toEqual([['reserved', 'undone'], 'cancelled']);
   });
 
   test('`cancelWorkflow()` refuses an empty id as `cancel()` does', async () => {

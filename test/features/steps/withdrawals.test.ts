@@ -1,5 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { defineJob, defineWorkflow, PermanentError, StepFailedError, type JobOf } from '../../../src/index.ts';
+import { latch } from '../../executor/support/latch.ts';
+import { until } from '../../support/until.ts';
 import { forEachStore, type Em } from './support.ts';
 
 const all = { limit: 'all' } as const;
@@ -19,19 +21,12 @@ function refuse(): never {
 
 const reserve = (job: Booking) => job.step('reserve', refuse, { maxAttempts: 1 });
 
-function catching(compensate: (job: Booking, error: StepFailedError) => Promise<unknown>) {
+function catching(compensate: (job: Booking) => Promise<unknown>) {
   return (job: Booking) =>
     reserve(job).catch(async (error: unknown) => {
       if (!(error instanceof StepFailedError)) throw error;
-      await compensate(job, error);
+      await compensate(job);
     });
-}
-
-function refundingAndThrowing(errorFor: (error: StepFailedError) => Error) {
-  return catching(async (job, error) => {
-    await job.step('refund', () => {});
-    throw errorFor(error);
-  });
 }
 
 forEachStore(world => {
@@ -85,33 +80,24 @@ forEachStore(world => {
     expect(await admin.cancelAll({ queues: [queue], states: ['failed'] }, all)).toMatchObject({ affected: 1 });
   });
 
-  test.each<[string, number, (job: Booking) => Promise<unknown>]>([
-    ['has not caught the error of a step', 1, reserve],
-    ['has thrown without a failed step', 1, async () => refuse()],
-    ['has only rethrown the error of a step', 1, catching((_, error) => Promise.reject(error))],
-    ['has failed to compensate', 1, catching(job => job.step('refund', refuse))],
-    [
-      'has used up the attempts of its compensation',
-      1,
-      catching(job => job.step('refund', refuse, { maxAttempts: 1 })),
-    ],
-    ['has compensated and given up', 0, refundingAndThrowing(() => new PermanentError('refunded'))],
-    ['has compensated and rethrown', 0, refundingAndThrowing(error => error)],
-    ['has compensated and thrown a plain error', 0, refundingAndThrowing(() => new Error('refunded'))],
-  ])('a failed workflow that %s gets %i cancel jobs', async (_, expected, handler) => {
+  test.each<[string, (job: Booking) => Promise<unknown>]>([
+    ['has not caught the error of a step', reserve],
+    ['has gone on after an optional step', catching(async () => refuse())],
+    ['has compensated and given up', catching(job => job.step('refund', () => {}).then(refuse))],
+  ])('a failed workflow that %s gets one cancel job', async (_, handler) => {
     await world.jobs.submit(book.create(null, { id: 'j' }));
     await world.drain(world.jobs.handler(book, async job => void (await handler(job))));
     expect(await world.stateOf('j')).toBe('failed');
 
     expect([await world.jobs.cancel('j'), await world.jobs.cancel('j')]).toEqual(['finished', 'finished']);
 
-    expect([await world.stateOf('j'), await count('undo')]).toEqual(['cancelled', expected]);
+    expect([await world.stateOf('j'), await count('undo')]).toEqual(['cancelled', 1]);
   });
 
   test.each([
-    ['is its cancel job too', undo],
-    ['is another job', alert],
-  ])('a cancelled workflow whose failure job %s is undone once', async (_, onFailure) => {
+    ['is its cancel job too', undo, 2],
+    ['is another job', alert, 1],
+  ])('a cancelled workflow whose failure job %s gets a cancel job, and keeps both', async (_, onFailure, expected) => {
     const definition = defineWorkflow<null>()({ ...options, onFailure });
     await world.jobs.submit(definition.create(null, { id: 'j' }));
     await world.drain(world.jobs.handler(definition, refuse));
@@ -119,6 +105,60 @@ forEachStore(world => {
     await world.jobs.admin.cancelAll({ subject: 'order:1' }, all);
 
     expect(await world.stateOf('j')).toBe('cancelled');
-    expect((await world.jobs.admin.list({ names: ['undo'] })).jobs).toMatchObject([{ state: 'queued' }]);
+    expect(await count('undo')).toBe(expected);
+    expect((await world.jobs.admin.counts({ states: ['queued'] })).total).toBe(2);
+  });
+
+  test('a failure job that calls cancelWorkflow() withdraws its workflow, and the cancel job starts after it', async () => {
+    const definition = defineWorkflow<null>()({ ...options, onFailure: alert });
+    const [refunded, effects] = [latch(), [] as string[]];
+    const undoing = world.jobs.handler(undo, () => void effects.push('cancel job'));
+    await world.jobs.submit(definition.create(null, { id: 'j' }));
+    await world.drain(world.jobs.handler(definition, refuse));
+    const executor = await world.start([
+      world.jobs.handler(alert, async () => {
+        await world.jobs.cancelWorkflow('j');
+        await refunded.opened;
+        effects.push('failure job');
+      }),
+    ]);
+    await until(async () => (await world.stateOf('j')) === 'cancelled');
+
+    await world.drain(undoing).finally(refunded.open);
+    await executor.stop();
+    world.clock.advance(1000);
+    await world.drain(undoing);
+
+    expect(effects).toEqual(['failure job', 'cancel job']);
+  });
+
+  test('a job that resurrects a workflow after cancelling it fails at once, and is told to only cancel', async () => {
+    await world.jobs.submit([book.create(null, { id: 'j' }), alert.create(null, { id: 'caller' })]);
+    await world.drain(world.jobs.handler(book, refuse));
+
+    await world.drain(
+      world.jobs.handler(alert, async () => {
+        await world.jobs.cancel('j');
+        await world.jobs.resurrect('j');
+      }),
+    );
+
+    expect(await world.jobs.get('caller', { payload: true })).toMatchObject({
+      failureReason: 'permanent_error',
+      lastError: expect.stringContaining('call only `cancel()`'),
+    });
+  });
+
+  test('a retry unblocks an ordered key although a duplicate waits behind the failed job', async () => {
+    const sync = defineJob<null>()({ name: 'sync', maxAttempts: 1, limit: { key: () => 'account', ordered: true } });
+    const [dedupe, ran] = [{ key: 'k' }, [] as string[]];
+    await world.jobs.submit(sync.create(null, { id: 'a', dedupe }));
+    await world.drain(world.jobs.handler(sync, () => Promise.reject(new Error('503'))));
+    await world.jobs.submit([sync.create(null, { id: 'b', dedupe }), sync.create(null, { id: 'c' })]);
+
+    expect(await world.jobs.resurrect('a')).toBe('queued');
+    await world.drain(world.jobs.handler(sync, job => void ran.push(job.id)));
+
+    expect(ran).toEqual(['a', 'b', 'c']);
   });
 });

@@ -51,7 +51,7 @@ export const layers: readonly Layer[] = [
   folder('core/recurring', ['core/input', 'core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
   folder('core/monitoring', ['core/contracts'], []),
   folder('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
-  folder('core/workflows', ['core/basics', 'core/loops', 'core/contracts', 'core/events'], []),
+  folder('core/workflows', ['core/basics', 'core/job', 'core/loops', 'core/contracts', 'core/events'], []),
   // Instrumentation hooks for spans and metrics, and their no-op defaults.
   folder(
     'core/telemetry',
