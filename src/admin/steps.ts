@@ -6,7 +6,6 @@ import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import { cancelJobIdIn, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
-import { failureJobOptionsOf } from '../core/job/failure-job.ts';
 import { schemaOf, type ResultOption } from '../core/job/result.ts';
 import { brokenRule, prepareValue } from '../core/job/stored-value.ts';
 import { SignalRefusedError } from '../core/job/signal-refused.ts';
@@ -242,7 +241,6 @@ export function checkedSignal(
     definition: definition.name,
     checkedBy: definition.version,
     isRepeated: isRepeatedSignal(definition, name),
-    hasFailureJob: failureJobOptionsOf(definition) !== undefined,
     name,
     value: signalValueText(name, value, signals[listed]!, keyless),
   };

@@ -21,7 +21,7 @@ export class SignalRefusedError extends JobsError {
   /**
    * - `not_found`: no job has this id and the definition's name.
    * - `timed_out`: the job has stopped waiting for this signal, or has 1,000 steps and can't begin another wait.
-   * - `finished`: the job has succeeded or expired, failed with a `PermanentError` or an `onFailure` job, or was cancelled.
+   * - `finished`: the job has succeeded or expired, failed with a `PermanentError`, or was cancelled.
    */
   readonly answer: SignalRefusal;
 

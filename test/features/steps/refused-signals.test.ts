@@ -68,15 +68,16 @@ forEachDriver(driver => {
     expect(await on.jobs.signal(order, 'o', 'paid', { at: 2 })).toBe('already_sent');
   });
 
-  test.each([
-    ['keeps a signal for its retry', {}, 'sent'],
-    ['refuses a signal if it has a failure job', { onFailure: defineJob<null>()({ name: 'release' }) }, 'finished'],
-  ])('a workflow that has run out of attempts %s', async (_, options, answer) => {
-    const failing = defineWorkflow<null>()({ name: 'failing', maxAttempts: 1, signals: { paid: true }, ...options });
+  test('a workflow that has run out of attempts keeps a signal for its retry, until it is cancelled', async () => {
+    const onFailure = defineJob<null>()({ name: 'alert' });
+    const signals = { paid: true, stop: true } as const;
+    const failing = defineWorkflow<null>()({ name: 'failing', maxAttempts: 1, signals, onFailure });
     await on.jobs.submit(failing.create(null, { id: 'o' }));
     await testJobs(on.jobs).drain({ handlers: [on.jobs.handler(failing, () => Promise.reject(new Error('down')))] });
 
-    expect(await on.jobs.signal(failing, 'o', 'paid').catch(refusedAnswer)).toBe(answer);
+    expect(await on.jobs.signal(failing, 'o', 'stop')).toBe('sent');
+    await on.jobs.cancel('o');
+    expect(await on.jobs.signal(failing, 'o', 'paid').catch(refusedAnswer)).toBe('finished');
   });
 
   const inJob = async (handler: Parameters<typeof on.jobs.executor>[0]['handlers'][number]) => {
