@@ -59,7 +59,8 @@ export function withoutScopeIn(
   return Object.freeze({ ...control, ...(Object.fromEntries(calls) as object) });
 }
 
-const generatedId = /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;
+/** A UUIDv7, or the id of a subscriber's job: its message's id and its name, or the hash of both. */
+const generatedId = /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}(:|$)|^[\da-f]{64}$/;
 
 /**
  * Calls a method in the scope `''`. In a tenant's handler, a job that names no scope gets the tenant's, so a generated

@@ -144,6 +144,22 @@ forEachDriver(driver => {
     expect((await jobs.admin.list({ names: [receipt.name] })).jobs).toMatchObject([{ state: 'cancelled' }]);
   });
 
+  test.each(['receipt.send', 'r'.repeat(120)])("a tenant's handler finds its message's subscriber %s", async name => {
+    const { jobs } = world;
+    const subscribers = [defineJob<unknown>()({ name })];
+    const noted = defineMessage<unknown>()({ name: 'order.noted', key: null, subscribers });
+    await jobs.submit(charge.create({}, { scope: 'acme' }));
+    let found: unknown;
+    const handler = jobs.handler(charge, async job => {
+      await job.em.transactional(em => jobs.outbox.add(em, noted.create({})));
+      found = await jobs.get((await jobs.admin.list({ names: [name] })).jobs[0]!.id);
+    });
+
+    await jobs.executor({ handlers: [handler] }).runUntilIdle();
+
+    expect(found).toMatchObject({ scope: 'acme', name });
+  });
+
   test('concurrent units of work each get the scope of the handler that calls them', async () => {
     const { jobs } = world;
     await jobs.submit(['acme', 'bolt', 'cora'].map(scope => charge.create({}, { scope })));
