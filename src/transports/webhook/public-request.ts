@@ -48,8 +48,10 @@ export async function postToPublic({ url, headers, body }: SignedRequest, signal
     request.on('error', reject).on('close', () => reject(new Error('The connection closed without a response.')));
     // Packages such as `global-agent` replace the agent, and with it the check.
     const used = Reflect.get(request, 'agent') as object | undefined;
-    if (used === agent) request.end(body);
-    else request.destroy(uncheckableError(used?.constructor.name ?? 'another agent'));
+    if (used === agent) return void request.end(body);
+
+    reject(uncheckableError(used?.constructor.name ?? 'another agent'));
+    request.destroy();
   });
 
   return {
