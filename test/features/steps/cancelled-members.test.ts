@@ -251,14 +251,19 @@ forEachStore(world => {
     });
 
     test('waits for a member that is still stopping, and then runs it again', async () => {
-      const { withRunningRoom, endRoom, handlers, effects } = tripsOf(world, tour);
-      await withRunningRoom();
-      await world.jobs.cancel('trip');
-      await world.jobs.resurrect('trip');
+      const { endRoom, handlers, effects } = tripsOf(world);
+      const owner = await given(world, job => stageRoom(job).then(() => job.sleep('nap', '1s')));
+      await world.drain(owner);
+      await world.start([handlers.room], { abortGrace: '1h' });
+      await until(async () => (await world.stateOf('room')) === 'running');
+      await world.jobs.cancel('j');
+      await world.jobs.resurrect('j');
 
-      await world.drain(handlers.tour).finally(endRoom);
       world.clock.advance(1000);
-      await world.drain(handlers.tour, handlers.room);
+      await world.drain(owner).finally(endRoom);
+      expect(await world.stateOf('j')).toBe('queued');
+      world.clock.advance(1000);
+      await world.drain(owner, handlers.room);
       await until(async () => (await world.stateOf('room')) === 'succeeded');
 
       expect(effects).toEqual(['reserved', 'reserved']);
