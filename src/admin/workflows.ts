@@ -5,6 +5,7 @@ import type { CancelAnswer } from '../core/contracts/operator-actions.ts';
 import type { Signal } from '../core/contracts/step-store.ts';
 import { cancelAndEmit } from '../core/events/event-stream.ts';
 import { callingAttempt, cancelledByCaller } from '../core/job/calling-attempt.ts';
+import { isCancellation } from '../core/job/cancel-job.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { asOption, checkedId, checkedReason } from '../core/job/option-checks.ts';
 import { freeRoundOf, roundName, type FreeRound } from '../core/job/signal-rounds.ts';
@@ -21,8 +22,8 @@ import type { ControlStores, WithStores } from './with-stores.ts';
 export interface WorkflowControl {
   /**
    * Like `cancel()`, but also cancels the batch members of a job that has succeeded, and counts them. That isn't atomic;
-   * repeat the call after an error. In a failure job, it waits until the running members have ended,
-   * and throws if `job.signal` fires.
+   * repeat the call after an error. In a failure job, it leaves the failed job as it is, waits until the running members
+   * have ended, and throws if `job.signal` fires. To have `onCancel` undo the failed job instead, call `cancel()`.
    *
    * @returns `job`: what `cancel()` returns for the job itself. `descendants`: how many others were cancelled, or asked to stop
    */
@@ -84,7 +85,12 @@ export function workflowControlOf(control: JobControl, withStores: WithStores): 
 
 async function cancelWorkflow(stores: ControlStores, key: JobKey, how: MemberCancel) {
   const caller = callingAttempt.get();
-  const job = await cancelAndEmit(stores.jobs, stores.events, key, how);
+  const failure = caller?.attempt.scope === key.scope ? caller.attempt.failure : undefined;
+  // Its own failure job compensates next, so a cancel job would undo it twice.
+  const isOwn = failure?.id === key.id && !isCancellation(failure);
+  const staysFailed = isOwn && Boolean((await stores.jobs.get(key))?.finishedAt);
+
+  const job = staysFailed ? 'finished' : await cancelAndEmit(stores.jobs, stores.events, key, how);
   const { changed, status } = await cancelMembers(stores, key, how);
   if (status !== 'ended') {
     await caller?.waitForMembers?.(async () => (await cancelMembers(stores, key, how)).status === 'ended');

@@ -71,8 +71,6 @@ export interface Signal {
   readonly checkedBy?: string;
   /** Whether that definition lists it in `repeatedSignals`. */
   readonly isRepeated?: boolean;
-  /** Whether that definition has `onFailure`. */
-  readonly hasFailureJob?: boolean;
   /** Who to record in the audit trail. */
   readonly actor?: string;
 }

@@ -286,7 +286,7 @@ forEachStore(world => {
     expect(await statesOf('parent', 'room')).toEqual(['queued', 'cancelled']);
   });
 
-  test('`cancelWorkflow()` in a failure job waits for the running members, and withdraws the job', async () => {
+  test('`cancelWorkflow()` in a failure job waits for the running members, and the job stays failed', async () => {
     const { handlers, effects, endRoom } = tripsOf(world);
     const giveUp = defineJob<Levels>()({ name: 'give-up', timeout: 400 });
     const options = { steps: ['stage', 'parts'], maxAttempts: 1, onFailure: giveUp, onCancel: undo } as const;
@@ -310,7 +310,7 @@ forEachStore(world => {
     await endRoom();
     await until(() => effects.length === 2);
 
-    expect([effects, await world.stateOf('trip')]).toEqual([['reserved', 'undone'], 'cancelled']);
+    expect([effects, await world.stateOf('trip')]).toEqual([['reserved', 'undone'], 'failed']);
   });
 
   test('`cancelWorkflow()` refuses an empty id as `cancel()` does', async () => {

@@ -109,7 +109,7 @@ forEachStore(world => {
     expect((await world.jobs.admin.counts({ states: ['queued'] })).total).toBe(2);
   });
 
-  test('a failure job that calls cancelWorkflow() withdraws its workflow, and the cancel job starts after it', async () => {
+  test('a failure job that calls cancel() withdraws its workflow, and the cancel job starts after it', async () => {
     const definition = defineWorkflow<null>()({ ...options, onFailure: alert });
     const [refunded, effects] = [latch(), [] as string[]];
     const undoing = world.jobs.handler(undo, () => void effects.push('cancel job'));
@@ -117,7 +117,7 @@ forEachStore(world => {
     await world.drain(world.jobs.handler(definition, refuse));
     const executor = await world.start([
       world.jobs.handler(alert, async () => {
-        await world.jobs.cancelWorkflow('j');
+        await world.jobs.cancel('j');
         await refunded.opened;
         effects.push('failure job');
       }),
