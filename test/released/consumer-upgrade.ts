@@ -42,9 +42,11 @@ export function testUpgrade(driver: Driver, { declare, stopsFirst = false, tests
 
   beforeEach(async () => {
     orm = await createOrm(driver, [...library.jobEntities, trailSchema], { file: true });
-    jobs = new library.Jobs({ orm, logger: new Log(), notifications: false, unitOfWork: { maxFailures: 0 } });
+    const newJobs = () =>
+      new library.Jobs({ orm, logger: new Log(), notifications: false, unitOfWork: { maxFailures: 0 } });
+    jobs = newJobs();
     [released, child] = spawnApp<App>('consumer-app.ts', release, driver, orm);
-    replicas = [appOf(library, jobs), appOf(library, jobs)];
+    replicas = [appOf(library, jobs), appOf(library, newJobs())];
     queue = await declare();
   });
   afterEach(async () => {

@@ -85,6 +85,8 @@ if (drivers.includes('postgresql')) {
 
     for (const queue of names) {
       const definitions = names.map(name => ({ name, version: name }));
+      // A name that resembles a pattern is accepted only if a job has it.
+      await jobs.submit(aSubmission({ queue }));
       await jobs.queues.limit(queue, 3);
       // First from one lane, then from several, which are sent as JSON.
       for (const lanes of [definitions.filter(({ name }) => name === queue), definitions.slice(0, 2)]) {

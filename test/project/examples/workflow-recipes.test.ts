@@ -5,6 +5,7 @@ import { testJobs } from '../../../src/testing/index.ts';
 import { runSample, sampleWith } from '../docs/support/run-sample.ts';
 import { fail, hour } from '../../features/steps/flow.ts';
 import { forEachDatabase, forEachStore, type Em } from '../../features/steps/support.ts';
+import { refusedAnswer } from '../../support/refused-signal.ts';
 
 type Handler = RegisteredHandler<Em>;
 type CartSample = { handleCart: Handler; addToCart: (em: Em, id: string, item: string) => Promise<void> };
@@ -84,7 +85,7 @@ forEachDatabase(
       test('starts one cart, and refuses an item while that cart is closing', async () => {
         let refusal: unknown;
         const { reserved, run, add } = await carts(async () => {
-          refusal = await add('cart-1', 'late').catch(String);
+          refusal = await add('cart-1', 'late').catch(refusedAnswer);
         });
         await run();
         await add('cart-1', 'cup');
@@ -92,7 +93,7 @@ forEachDatabase(
         world.clock.advance(hour);
         await run();
 
-        expect([reserved, refusal]).toEqual([['tea', 'cup'], 'Error: Not sent: timed_out']);
+        expect([reserved, refusal]).toEqual([['tea', 'cup'], 'timed_out']);
         expect((await world.jobs.admin.list({})).jobs).toMatchObject([{ id: 'cart-1', state: 'succeeded' }]);
       });
 
