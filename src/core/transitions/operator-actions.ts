@@ -50,7 +50,7 @@ export interface OperatorAction<Result> {
 
 /**
  * Cancels a job that could still run or be retried, or stores a cancel request on a running one. The first request is
- * kept. With `isWithOwner`, the job gets the reason `cancelled_by_parent`, and returns with the owner of its batch.
+ * kept. With `isWithOwner`, the job gets the reason `cancelled_by_parent`, which keeps a retried owner from continuing without it.
  */
 export function cancel(
   options: { readonly reason?: string | null; readonly isWithOwner?: boolean } & DoneBy & Conditional & CancelledBy,
@@ -60,7 +60,7 @@ export function cancel(
     decide(job, { now }) {
       const request = { cancelRequestedAt: now, cancelReason: options.reason ?? null, ...changedBy(options) };
       const failureReason = options.isWithOwner ? 'cancelled_by_parent' : 'cancel_requested';
-      // With its old reason, a retry of the parent or the owner would bring it back.
+      // With its old reason, a retry of the parent would bring it back, and its owner couldn't go on without it.
       const replacesReason = job.failureReason === 'cancelled_by_parent' && !options.isWithOwner;
       if (job.state === 'failed' || job.state === 'interrupted') {
         // It keeps its reason, so that a repeated cancel doesn't claim that the work was prevented.

@@ -75,12 +75,12 @@ export async function* finishCancel(stores: MemberStores, owner: JobKey, how: Me
   return { changed: 0, status: 'ended' };
 }
 
-export async function cancellerOf({ steps }: MemberStores['jobs'], job: JobKey): Promise<Canceller | undefined> {
+async function cancellerOf({ steps }: MemberStores['jobs'], job: JobKey): Promise<Canceller | undefined> {
   const [row] = await steps.historyIfReadable(job, cancelRows.cancelled);
   return readStored(row?.value, value => value as Canceller | null) ?? undefined;
 }
 
-export async function isStillRunning(jobs: MemberStores['jobs'], { scope, id, attempt }: Canceller): Promise<boolean> {
+async function isStillRunning(jobs: MemberStores['jobs'], { scope, id, attempt }: Canceller): Promise<boolean> {
   const job = await jobs.get({ scope, id });
   return job?.state === 'running' && job.attemptCount === attempt;
 }

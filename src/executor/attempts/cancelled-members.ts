@@ -1,17 +1,19 @@
 import { microsOf, microsOfMs, msBetween, type Clock, type Micros } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Logger } from '../../core/basics/logger.ts';
 import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import type { EventEmitter } from '../../core/events/event-stream.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { sleep } from '../../core/loops/waiting.ts';
-import { cancellerOf, finishCancel, isStillRunning, runToEnd } from '../../core/workflows/cancel-members.ts';
+import { finishCancel, runToEnd } from '../../core/workflows/cancel-members.ts';
 import type { RunningAttempt } from './running-attempt.ts';
 
 const shortestDelayMs = 250;
 const longestDelayMs = 5000;
 /** After this time, the members are checked only once a minute, and each check logs a warning. */
 const warnAfterMs = 300_000;
+const maxRunningJobs = 1000;
 
 interface Parts {
   readonly store: Store;
@@ -21,8 +23,8 @@ interface Parts {
 }
 
 /**
- * Keeps a cancel job (`onCancel`) from overtaking the batch members of its workflow, or the failure job that has cancelled
- * it. It also cancels the members that a crash, an operator's retry or an older release has left. Call it before the handler.
+ * Keeps a cancel job (`onCancel`) from overtaking the batch members of its workflow, or its running failure
+ * job. It also cancels the members that a crash, an operator's retry or an older release has left. Call it before the handler.
  *
  * @returns until when to snooze the job; null if it may start
  */
@@ -31,11 +33,7 @@ export async function snoozeForMembers(parts: Parts, { attempt, signal }: Runnin
   const workflow = { scope: attempt.scope, id: attempt.failure!.id };
 
   try {
-    // That job may be compensating too, and two at once could both find something to undo.
-    const canceller = await cancellerOf(store, workflow);
-    if (canceller?.failureOf === workflow.id && (await isStillRunning(store, canceller))) {
-      return clock.now() + microsOfMs(1000);
-    }
+    if (await hasRunningFailureJob(store, workflow)) return clock.now() + microsOfMs(1000);
     if ((await store.steps.batches.ownersAmong(workflow.scope, [workflow.id])).length === 0) return null;
 
     const pages = finishCancel({ jobs: store, events }, workflow, { waitsBriefly: true });
@@ -51,6 +49,24 @@ export async function snoozeForMembers(parts: Parts, { attempt, signal }: Runnin
     );
     return clock.now() + microsOfMs(longestDelayMs);
   }
+}
+
+/**
+ * A failure job may be compensating too, and two at once could both find something to undo. No index leads from a job to
+ * its failure jobs, but few jobs are running.
+ */
+async function hasRunningFailureJob(store: Store, { scope, id }: JobKey): Promise<boolean> {
+  const running = await store.list({ scope, states: ['running'] }, { after: null, limit: maxRunningJobs });
+  const ofBothKinds = await store.cancelJobsAmong(
+    running.map(({ job }) => job),
+    true,
+  );
+  const cancelJobs = new Set((await store.cancelJobsAmong(ofBothKinds)).map(key => key.id));
+
+  for (const key of ofBothKinds.filter(each => !cancelJobs.has(each.id))) {
+    if ((await store.details(key))?.failure?.id === id) return true;
+  }
+  return false;
 }
 
 /** For a failure job that has called `cancelWorkflow()`, and compensates next. Throws on an abort. */

@@ -119,7 +119,7 @@ function applyAction<Result>(
 }
 
 function recordCancel({ steps }: MemoryDatabase, key: JobKey, { canceller }: CancelledBy, now: Micros): void {
-  if (steps.of(key).some(({ kind }) => kind === 'batch') || (canceller && steps.get(key, cancelRows.enqueued))) {
+  if (steps.of(key).some(({ kind }) => kind === 'batch')) {
     steps.put(key, { ...cancelRow(cancelRows.cancelled, canceller ?? null), createdAt: now, updatedAt: now });
   }
 }

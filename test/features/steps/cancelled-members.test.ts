@@ -213,7 +213,7 @@ forEachStore(world => {
     test.each<[string, () => Promise<unknown>]>([
       ['retry()', () => world.jobs.retry('trip')],
       ['a bulk retry', () => world.jobs.deadLetters.resurrect({ ids: ['trip'], includeCancelled: true }, all)],
-    ])('brings back its members at any depth after %s', async (_, retry) => {
+    ])('fails after %s while a member at any depth is cancelled with it', async (_, retry) => {
       const level = defineWorkflow<Levels>()({ name: 'level', steps: ['stage', 'parts', 'nap'] });
       const handler = world.jobs.handler(level, async job => {
         const part = job.payload === 0 ? room.create(null, { id: 'room' }) : level.create(job.payload - 1);
@@ -229,44 +229,48 @@ forEachStore(world => {
       await retry();
       await world.drain(handler);
 
-      expect(await world.stateOf('room')).toBe('queued');
+      expect(await statesOf('trip', 'room')).toEqual(['failed', 'cancelled']);
     });
 
-    test('brings back the children of its members, but no member that was cancelled on purpose', async () => {
-      const members = ['room', 'before', 'after', 'by-id'].map(id => room.create(null, { id }));
+    test('continues once each member has been resurrected, or cancelled by id', async () => {
+      const members = ['room', 'dropped'].map(id => room.create(null, { id }));
       const counts: unknown[] = [];
       const handler = await given(world, async job => {
         await job.transactionalStep('a', em => job.stageBatch(em, 'batch', members));
         counts.push(await job.waitForBatch('batch', aDay));
       });
       await world.drain(handler);
-      await world.jobs.submit(member.create(1, { id: 'child', after: [members[0]!] }));
-      for (const id of ['before', 'j', 'after']) await world.jobs.cancel(id);
-      await world.jobs.admin.cancelAll({ ids: ['by-id'] }, all);
+      await world.jobs.cancel('j');
+      await world.jobs.resurrect('j');
+      await world.drain(handler);
+      expect(await world.jobs.get('j')).toMatchObject({ lastErrorMessage: expect.stringContaining('`batchOf`') });
 
+      await world.jobs.deadLetters.resurrect({ batchOf: 'j', scope: '', ids: ['room'], includeCancelled: true }, all);
+      await world.jobs.cancel('dropped');
       await world.jobs.resurrect('j');
       await world.drain(handler, world.jobs.handler(room, ignore));
 
-      expect([counts, await world.stateOf('child')]).toMatchObject([[{ succeeded: 1, cancelled: 3 }], 'queued']);
+      expect(counts).toMatchObject([{ succeeded: 1, cancelled: 1 }]);
     });
 
-    test('waits for a member that is still stopping, and then runs it again', async () => {
-      const { endRoom, handlers, effects } = tripsOf(world);
-      const owner = await given(world, job => stageRoom(job).then(() => job.sleep('nap', '1s')));
-      await world.drain(owner);
-      await world.start([handlers.room], { abortGrace: '1h' });
-      await until(async () => (await world.stateOf('room')) === 'running');
-      await world.jobs.cancel('j');
-      await world.jobs.resurrect('j');
+    test("fails at its wait if its failure job's `cancelWorkflow()` has cancelled the members", async () => {
+      const giveUp = defineJob<null>()({ name: 'give-up' });
+      const owner = defineWorkflow<null>()({ name: 'owner', steps: ['a', 'batch'], maxAttempts: 1, onFailure: giveUp });
+      const handlers = [
+        world.jobs.handler(owner, async job => {
+          await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [room.create(null, { id: 'room' })]));
+          if (job.attempt === 1) throw new Error('down');
+          await job.waitForBatch('batch', aDay);
+        }),
+        world.jobs.handler(giveUp, async () => void (await world.jobs.cancelWorkflow('o'))),
+      ];
+      await world.jobs.submit(owner.create(null, { id: 'o' }));
+      await world.drain(...handlers);
 
-      world.clock.advance(1000);
-      await world.drain(owner).finally(endRoom);
-      expect(await world.stateOf('j')).toBe('queued');
-      world.clock.advance(1000);
-      await world.drain(owner, handlers.room);
-      await until(async () => (await world.stateOf('room')) === 'succeeded');
+      await world.jobs.resurrect('o');
+      await world.drain(...handlers);
 
-      expect(effects).toEqual(['reserved', 'reserved']);
+      expect(await statesOf('o', 'room')).toEqual(['failed', 'cancelled']);
     });
   });
 

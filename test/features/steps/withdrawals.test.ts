@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defineJob, defineWorkflow, PermanentError, StepFailedError, type JobOf } from '../../../src/index.ts';
 import { latch } from '../../executor/support/latch.ts';
-import { until } from '../../support/until.ts';
 import { forEachStore, type Em } from './support.ts';
 
 const all = { limit: 'all' } as const;
@@ -109,28 +108,33 @@ forEachStore(world => {
     expect((await world.jobs.admin.counts({ states: ['queued'] })).total).toBe(2);
   });
 
-  test('a failure job that calls cancel() withdraws its workflow, and the cancel job starts after it', async () => {
-    const definition = defineWorkflow<null>()({ ...options, onFailure: alert });
-    const [refunded, effects] = [latch(), [] as string[]];
-    const undoing = world.jobs.handler(undo, () => void effects.push('cancel job'));
-    await world.jobs.submit(definition.create(null, { id: 'j' }));
-    await world.drain(world.jobs.handler(definition, refuse));
-    const executor = await world.start([
-      world.jobs.handler(alert, async () => {
-        await world.jobs.cancel('j');
-        await refunded.opened;
-        effects.push('failure job');
-      }),
-    ]);
-    await until(async () => (await world.stateOf('j')) === 'cancelled');
+  test.each(['itself', 'a request'])(
+    'a cancel job starts after a running failure job if %s has cancelled',
+    async by => {
+      const definition = defineWorkflow<null>()({ ...options, onFailure: alert });
+      const [began, refunded, effects] = [latch(), latch(), [] as string[]];
+      const undoing = world.jobs.handler(undo, () => void effects.push('cancel job'));
+      await world.jobs.submit(definition.create(null, { id: 'j' }));
+      await world.drain(world.jobs.handler(definition, refuse));
+      const executor = await world.start([
+        world.jobs.handler(alert, async () => {
+          if (by === 'itself') await world.jobs.cancel('j');
+          began.open();
+          await refunded.opened;
+          effects.push('failure job');
+        }),
+      ]);
+      await began.opened;
+      if (by !== 'itself') await world.jobs.cancel('j');
 
-    await world.drain(undoing).finally(refunded.open);
-    await executor.stop();
-    world.clock.advance(1000);
-    await world.drain(undoing);
+      await world.drain(undoing).finally(refunded.open);
+      await executor.stop();
+      world.clock.advance(1000);
+      await world.drain(undoing);
 
-    expect(effects).toEqual(['failure job', 'cancel job']);
-  });
+      expect(effects).toEqual(['failure job', 'cancel job']);
+    },
+  );
 
   test('a job that resurrects a workflow after cancelling it fails at once, and is told to only cancel', async () => {
     await world.jobs.submit([book.create(null, { id: 'j' }), alert.create(null, { id: 'caller' })]);
