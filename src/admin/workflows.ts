@@ -89,6 +89,7 @@ async function cancelWorkflow(stores: ControlStores, key: JobKey, how: MemberCan
   // Its own failure job compensates next, so a cancel job would undo it twice.
   const isOwn = failure?.id === key.id && !isCancellation(failure);
   const staysFailed = isOwn && Boolean((await stores.jobs.get(key))?.finishedAt);
+  if (staysFailed) await stores.jobs.steps.batches.recordCancel(key);
 
   const job = staysFailed ? 'finished' : await cancelAndEmit(stores.jobs, stores.events, key, how);
   const { changed, status } = await cancelMembers(stores, key, how);

@@ -12,7 +12,7 @@ import {
   type StepStore,
 } from '../core/contracts/step-store.ts';
 import { predatesBatch } from '../core/job/batch-id.ts';
-import { isCancelRow } from '../core/job/cancel-job.ts';
+import { cancelRow, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
 import { isRealKey } from '../core/job/limit.ts';
 import { firstRoundNames, isClosedRound, roundName, wasAwaited, type StoredRounds } from '../core/job/signal-rounds.ts';
 import {
@@ -252,6 +252,11 @@ class MemoryBatchStore implements BatchStore {
   }
 
   async unmarkOwner(): Promise<void> {}
+
+  async recordCancel(owner: JobKey): Promise<void> {
+    const batch = this.#database.steps.of(owner).find(({ kind }) => kind === 'batch');
+    if (batch !== undefined) this.#database.steps.put(owner, { ...batch, ...cancelRow(cancelRows.cancelled, null) });
+  }
 
   async ownersOf(scope: string, id: string): Promise<string[]> {
     const { members, steps } = this.#database;

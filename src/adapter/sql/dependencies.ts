@@ -105,7 +105,7 @@ export function countCancelledChildren(t: Tables, children: Statement): Statemen
 }
 
 /**
- * The condition is that of `isCancelledByParent`. A subquery, because with a join and no
+ * Excludes explicitly cancelled jobs, which have a different failure reason. A subquery, because with a join and no
  * statistics PostgreSQL reads all jobs of the scope for each child.
  */
 function selectCancelled<R>(t: Tables, children: Statement, columns: Statement<R>) {
@@ -114,7 +114,7 @@ function selectCancelled<R>(t: Tables, children: Statement, columns: Statement<R
     select ${columns}
     from candidates c
     where (
-      select j.state = 'cancelled' and j.failure_reason = 'cancelled_by_parent' and j.cancel_requested_at is null
+      select j.state = 'cancelled' and j.failure_reason = 'cancelled_by_parent'
       from ${t.job} j where j.scope_hash = c.scope_hash and j.id = c.id
     )
   `;

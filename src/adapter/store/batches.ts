@@ -3,6 +3,7 @@ import type { JobKey } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import type { BatchStore, Member, PendingJob } from '../../core/contracts/step-store.ts';
 import { predatesBatch } from '../../core/job/batch-id.ts';
+import { cancelRow, cancelRows } from '../../core/job/cancel-job.ts';
 import { isRealKey } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import { isFinished } from '../../core/job/states.ts';
@@ -31,7 +32,7 @@ import { isPermissionDenied } from '../sql/database-errors.ts';
 import { awaitedParents, missingParents } from '../sql/dependencies.ts';
 import { hashedKey, rowKeyOf, type RowKey } from '../sql/job-row.ts';
 import { sql, type Command } from '../sql/statement.ts';
-import { batchIdsOf, unmarkOwner } from '../sql/steps.ts';
+import { batchIdsOf, unmarkOwner, upsertSteps } from '../sql/steps.ts';
 import type { TransitionDeps } from './store-deps.ts';
 import { applyTransitions, writtenRows } from './transitions.ts';
 
@@ -41,9 +42,9 @@ const membersPerPage = 250;
 
 /** Stores batch members as dependencies, so dependency resolution also detects the end of a batch. */
 export class MikroOrmBatchStore implements BatchStore {
-  readonly #deps: Pick<TransitionDeps, 'session' | 'dialect'>;
+  readonly #deps: Pick<TransitionDeps, 'session' | 'dialect' | 'clock'>;
 
-  constructor(deps: Pick<TransitionDeps, 'session' | 'dialect'>) {
+  constructor(deps: Pick<TransitionDeps, 'session' | 'dialect' | 'clock'>) {
     this.#deps = deps;
   }
 
@@ -113,6 +114,21 @@ export class MikroOrmBatchStore implements BatchStore {
   async unmarkOwner(owner: JobKey): Promise<void> {
     const { tables, write } = this.#deps.session;
     await runIfStepsReadable(this.#deps, unmarkOwner(tables, hashedKey(owner)), write);
+  }
+
+  async recordCancel(owner: JobKey): Promise<void> {
+    const { session, clock } = this.#deps;
+    const [scopeHash, jobId] = hashedKey(owner);
+    const [batch] = await runIfStepsReadable(this.#deps, batchIdsOf(session.tables, [scopeHash, jobId]));
+    if (batch === undefined) return;
+
+    const row = {
+      ...cancelRow(cancelRows.cancelled, null),
+      scopeHash,
+      jobId,
+      jobCreatedAt: Number(batch.job_created_at),
+    };
+    await session.write(upsertSteps(session.tables, [row], clock.now(), ['total']));
   }
 
   async ownersOf(scope: string, id: string): Promise<string[]> {

@@ -236,7 +236,7 @@ function changeMany<Answer>(getActor: BulkActor, { apply, isChanged, emit }: Cha
 }
 
 /**
- * Cancels matching jobs that have no cancel request of their own. Dead letters need `states`, `subject` or `ids`, so that emptying
+ * Cancels matching jobs that have no cancel request yet. Dead letters need `states`, `subject` or `ids`, so that emptying
  * a queue keeps them. Cancel jobs (`onCancel`) inherit their original's subject and metadata, so a repeated call would
  * cancel the compensation. Only `names` or `ids` select them. With `subject`, that holds for failure jobs too, as in
  * `cancelBySubject()`: a workflow without `onCancel` may rely on its failure job to undo it.
@@ -259,13 +259,9 @@ export async function cancelAll(
       const spared = new Set(
         isNamed ? [] : (await jobs.cancelJobsAmong(page, filter.subject !== undefined)).map(keyText),
       );
-      return page.filter(job => mayRun(job) && !spared.has(keyText(job)));
+      return page.filter(job => job.cancelRequestedAt === null && !spared.has(keyText(job)));
     },
   });
-}
-
-function mayRun({ cancelRequestedAt, failureReason }: JobSnapshot): boolean {
-  return cancelRequestedAt === null || failureReason === 'cancelled_by_parent';
 }
 
 interface PurgeParts extends Pick<ControlStores, 'jobs' | 'events'> {

@@ -98,7 +98,7 @@ export interface SingleJobs extends StepControl {
 
   /**
    * Requeues a failed, cancelled or interrupted job with its remaining attempts, or returns `no_starts_left` if it has
-   * none. Jobs that were cancelled because of it are requeued too, except batch members: retry those first. It takes its
+   * none. Jobs that were cancelled because of it are requeued too, except batch members, without which it fails. It takes its
    * `dedupe` key again, or returns `duplicate`; an interrupted job with a limit key then runs without it.
    *
    * @throws InvalidOptionError for an invalid option, or a cancelled workflow that has had its `onCancel` job

@@ -99,6 +99,8 @@ export interface BatchStore {
   markedOwners(limit: number): Promise<JobKey[]>;
   /** Call when all members of the job are cancelled, or need no longer be. */
   unmarkOwner(owner: JobKey): Promise<void>;
+  /** Writes the row `cancelRows.cancelled` for an owner that isn't cancelled with its members. */
+  recordCancel(owner: JobKey): Promise<void>;
   hasPendingMember(scope: string, batchId: string): Promise<boolean>;
   /** The ids of the jobs that have this one in an open batch. */
   ownersOf(scope: string, id: string): Promise<string[]>;

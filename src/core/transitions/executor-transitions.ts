@@ -162,7 +162,7 @@ function unlessCancelRequested<const Result>(
   always: Unconditional,
   intended: Outcome<Result>,
 ): Transition<Result | 'cancelled'> {
-  const { result, job, attempt } = stored.cancelRequestedAt === null ? intended : cancelled(stored, now);
+  const { result, job, attempt } = stored.cancelRequestedAt === null ? intended : cancelled(now);
   if (job === undefined) {
     return { result };
   }
@@ -174,16 +174,12 @@ function unlessCancelRequested<const Result>(
   };
 }
 
-function cancelled(stored: JobRecord, now: Micros): Outcome<'cancelled'> {
+function cancelled(now: Micros): Outcome<'cancelled'> {
   const failureReason = 'cancel_requested';
 
   return {
     result: 'cancelled',
-    job: {
-      ...enter('cancelled', now),
-      failureReason: stored.failureReason === 'cancelled_by_parent' ? stored.failureReason : failureReason,
-      resultRef: null,
-    },
+    job: { ...enter('cancelled', now), failureReason, resultRef: null },
     attempt: { state: 'cancelled', failureReason },
   };
 }

@@ -48,26 +48,21 @@ export interface OperatorAction<Result> {
   auditNote(this: void, job: JobKey, result: Result): AuditNote;
 }
 
-/**
- * Cancels a job that could still run or be retried, or stores a cancel request on a running one. The first request is
- * kept. With `isWithOwner`, the job gets the reason `cancelled_by_parent`, which keeps a retried owner from continuing without it.
- */
+/** Cancels a job that could still run or be retried, or stores a cancel request on a running one. The first request is kept. */
 export function cancel(
-  options: { readonly reason?: string | null; readonly isWithOwner?: boolean } & DoneBy & Conditional & CancelledBy,
+  options: { readonly reason?: string | null } & DoneBy & Conditional & CancelledBy,
 ): OperatorAction<StoreCancelAnswer> {
   return {
     options,
     decide(job, { now }) {
       const request = { cancelRequestedAt: now, cancelReason: options.reason ?? null, ...changedBy(options) };
-      const failureReason = options.isWithOwner ? 'cancelled_by_parent' : 'cancel_requested';
-      // With its old reason, a retry of the parent would bring it back, and its owner couldn't go on without it.
-      const replacesReason = job.failureReason === 'cancelled_by_parent' && !options.isWithOwner;
       if (job.state === 'failed' || job.state === 'interrupted') {
         // It keeps its reason, so that a repeated cancel doesn't claim that the work was prevented.
         return { result: 'withdrawn', job: { ...enter('cancelled', now), ...request } };
       }
-      if (isCancelledByParent(job) || (job.state === 'cancelled' && replacesReason)) {
-        return { result: 'cancelled', job: { ...request, failureReason } };
+      if (isCancelledByParent(job)) {
+        // With its old reason, a retry of the parent would bring it back.
+        return { result: 'cancelled', job: { ...request, failureReason: 'cancel_requested' } };
       }
       if (isFinished(job.state)) {
         // A bulk call must not count a job that another call has cancelled.
@@ -75,13 +70,13 @@ export function cancel(
         return { result: job.state === 'cancelled' && isRepeated ? 'cancelled' : 'finished' };
       }
       if (job.state === 'running') {
-        const first: JobPatch = options.isWithOwner ? { ...request, failureReason } : request;
-        const repeated = replacesReason ? { failureReason: null } : undefined;
-        const patch = job.cancelRequestedAt === null ? first : repeated;
-        return { result: 'requested', ...(patch && { job: patch }) };
+        return { result: 'requested', ...(job.cancelRequestedAt === null && { job: request }) };
       }
 
-      return { result: 'cancelled', job: { ...enter('cancelled', now), ...request, failureReason } };
+      return {
+        result: 'cancelled',
+        job: { ...enter('cancelled', now), ...request, failureReason: 'cancel_requested' },
+      };
     },
     auditNote: (job, result) =>
       noteOf('cancel', job, result === 'withdrawn' ? 'cancelled' : result, { reason: options.reason }),
@@ -238,9 +233,9 @@ export class DescendantList {
   }
 }
 
-/** Excludes jobs that were cancelled explicitly or with the owner of their batch, which have a cancel request. */
-export function isCancelledByParent({ state, failureReason, cancelRequestedAt }: JobRecord): boolean {
-  return state === 'cancelled' && failureReason === 'cancelled_by_parent' && cancelRequestedAt === null;
+/** Excludes jobs that were cancelled explicitly, which have a different failure reason. */
+export function isCancelledByParent({ state, failureReason }: JobRecord): boolean {
+  return state === 'cancelled' && failureReason === 'cancelled_by_parent';
 }
 
 /** Whether a job's descendants are requeued only if the job itself is: true with a repaired payload or `onlyIf`. */

@@ -123,8 +123,7 @@ async function* cancelPages({ jobs, events }: MemberStores, { scope, id: rootId 
         callId ??= await jobs.noteCall({ actor: how.actor, action: 'cancel', scope, details });
       }
 
-      const withOwner = { ...how, callId: callId ?? undefined, isWithOwner: true };
-      const answers = await jobs.cancelAll(keys, withOwner);
+      const answers = await jobs.cancelAll(keys, { ...how, callId: callId ?? undefined });
       keys.forEach((key, index) => emitCancelled(events, key, answers[index]!, how));
       changed += answers.filter(isCancelled).length;
       isStopping ||= answers.includes('requested') || members.some(({ status }) => status === 'stopping');

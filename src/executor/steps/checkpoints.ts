@@ -8,7 +8,6 @@ import { cancelJobOptionsOf } from '../../core/job/cancel-job.ts';
 import type { ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { listedName, StepError, type Checkpoint, type StepKind, type StoredStep } from '../../core/job/steps.ts';
 import { retryUntilAborted } from '../../core/loops/waiting.ts';
-import { lostMembersRefusal } from '../../core/workflows/lost-members.ts';
 import { InterruptedSteps, withoutInterruptions } from './interrupted-steps.ts';
 import { NewestCheckpoints } from './newest-checkpoints.ts';
 import { otherKindError, type StepHistory } from './step-history.ts';
@@ -44,11 +43,6 @@ export class Checkpoints implements CheckpointWriter {
     const progress = withoutInterruptions(stored);
     this.#history.load(progress);
     this.#budget.load(progress);
-  }
-
-  async refuseLostMembers(): Promise<void> {
-    const refusal = await this.persistently(() => lostMembersRefusal(this.#parts.store, this.#run.ref));
-    if (refusal !== undefined) throw refusal;
   }
 
   async read(name: string): Promise<Checkpoint | undefined> {

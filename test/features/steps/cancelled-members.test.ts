@@ -210,57 +210,44 @@ forEachStore(world => {
   });
 
   describe('a retried owner', () => {
-    test.each<[string, () => Promise<unknown>]>([
-      ['retry()', () => world.jobs.retry('trip')],
-      ['a bulk retry', () => world.jobs.deadLetters.resurrect({ ids: ['trip'], includeCancelled: true }, all)],
-    ])('fails after %s while a member at any depth is cancelled with it', async (_, retry) => {
-      const level = defineWorkflow<Levels>()({ name: 'level', steps: ['stage', 'parts', 'nap'] });
-      const handler = world.jobs.handler(level, async job => {
-        const part = job.payload === 0 ? room.create(null, { id: 'room' }) : level.create(job.payload - 1);
-        await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
-        // The middle level succeeds before the cancel.
-        if (job.payload !== 1) await job.sleep('nap', '1h');
-      });
-      await world.jobs.submit(level.create(2, { id: 'trip' }));
-      await world.drain(handler);
-      await world.jobs.cancel('trip');
-      expect(await world.stateOf('room')).toBe('cancelled');
-
-      await retry();
-      await world.drain(handler);
-
-      expect(await statesOf('trip', 'room')).toEqual(['failed', 'cancelled']);
-    });
-
-    test('continues once each member has been resurrected, or cancelled by id', async () => {
-      const members = ['room', 'dropped'].map(id => room.create(null, { id }));
-      const counts: unknown[] = [];
+    async function retriedAfter(cancel: () => Promise<unknown>, ...handlers: Array<Parameters<typeof world.drain>[0]>) {
+      const effects: string[] = [];
       const handler = await given(world, async job => {
-        await job.transactionalStep('a', em => job.stageBatch(em, 'batch', members));
-        counts.push(await job.waitForBatch('batch', aDay));
+        await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [room.create(null, { id: 'room' })]));
+        await job.sleep('nap', '1s');
+        effects.push('continued');
       });
-      await world.drain(handler);
-      await world.jobs.cancel('j');
-      await world.jobs.resurrect('j');
-      await world.drain(handler);
-      expect(await world.jobs.get('j')).toMatchObject({ lastErrorMessage: expect.stringContaining('`batchOf`') });
+      await world.drain(handler, ...handlers);
+      await cancel();
 
-      await world.jobs.deadLetters.resurrect({ batchOf: 'j', scope: '', ids: ['room'], includeCancelled: true }, all);
-      await world.jobs.cancel('dropped');
       await world.jobs.resurrect('j');
-      await world.drain(handler, world.jobs.handler(room, ignore));
+      world.clock.advance(1000);
+      await world.drain(handler);
+      return [await world.stateOf('j'), effects];
+    }
 
-      expect(counts).toMatchObject([{ succeeded: 1, cancelled: 1 }]);
+    test.each<[string, () => Promise<unknown>]>([
+      ['with it', () => world.jobs.cancel('j')],
+      ['by the same call', () => world.jobs.admin.cancelAll({}, all)],
+      ['and deleted', () => world.jobs.cancel('j').then(() => world.jobs.scope('').purge({ ids: ['room'] }, all))],
+    ])('fails before its handler if a member was cancelled %s', async (_, cancel) => {
+      expect(await retriedAfter(cancel)).toEqual(['failed', []]);
+      expect(await world.jobs.get('j')).toMatchObject({ lastErrorMessage: expect.stringContaining('a new job') });
     });
 
-    test("fails at its wait if its failure job's `cancelWorkflow()` has cancelled the members", async () => {
+    test('continues if its members had succeeded', async () => {
+      const outcome = await retriedAfter(() => world.jobs.cancel('j'), world.jobs.handler(room, ignore));
+
+      expect(outcome).toEqual(['succeeded', ['continued']]);
+    });
+
+    test("fails if its failure job's `cancelWorkflow()` has cancelled the members", async () => {
       const giveUp = defineJob<null>()({ name: 'give-up' });
       const owner = defineWorkflow<null>()({ name: 'owner', steps: ['a', 'batch'], maxAttempts: 1, onFailure: giveUp });
       const handlers = [
         world.jobs.handler(owner, async job => {
           await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [room.create(null, { id: 'room' })]));
           if (job.attempt === 1) throw new Error('down');
-          await job.waitForBatch('batch', aDay);
         }),
         world.jobs.handler(giveUp, async () => void (await world.jobs.cancelWorkflow('o'))),
       ];

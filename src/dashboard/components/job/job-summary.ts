@@ -62,7 +62,7 @@ const reasons: Readonly<Record<FailureReason, string>> = {
   payload_invalid: 'The payload failed schema validation',
   result_invalid: 'The handler’s return value can’t be stored',
   cancel_requested: 'Cancellation was requested',
-  cancelled_by_parent: 'A parent job or batch owner didn’t succeed',
+  cancelled_by_parent: 'A parent job didn’t succeed',
   lease_lapsed: 'The executor crashed or hung, and its lease expired',
   instance_restart: 'The executor was restarted',
   shutdown: 'The executor was shut down',
