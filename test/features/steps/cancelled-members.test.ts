@@ -235,6 +235,40 @@ forEachStore(world => {
       expect(await world.jobs.get('j')).toMatchObject({ lastErrorMessage: expect.stringContaining('a new job') });
     });
 
+    test('fails if a member was cancelled below one that has succeeded', async () => {
+      const level = defineWorkflow<Levels>()({ name: 'level', steps: ['stage', 'parts', 'nap'] });
+      const handler = world.jobs.handler(level, async job => {
+        const part = job.payload === 1 ? room.create(null, { id: 'room' }) : level.create(1);
+        await job.transactionalStep('stage', em => job.stageBatch(em, 'parts', [part]));
+        if (job.payload === 2) await job.sleep('nap', '1h');
+      });
+      await world.jobs.submit(level.create(2, { id: 'trip' }));
+      await world.drain(handler);
+      await world.jobs.cancel('trip');
+
+      await world.jobs.retry('trip');
+      await world.drain(handler);
+
+      expect(await statesOf('trip', 'room')).toEqual(['failed', 'cancelled']);
+    });
+
+    test.each([
+      ['fails if their owner was cancelled', 'j', 'failed'],
+      ['goes on if they were cancelled by id', 'room', 'succeeded'],
+    ])('is replaced by a job with the same members, which %s', async (_, cancelled, state) => {
+      const handler = await given(world, async job => {
+        await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [room.create(null, { id: 'room' })]));
+        await job.waitForBatch('batch', aDay);
+      });
+      await world.drain(handler);
+      await world.jobs.cancel(cancelled);
+
+      await world.jobs.submit(flow.create(null, { id: 'new' }));
+      await world.drain(handler);
+
+      expect(await world.stateOf('new')).toBe(state);
+    });
+
     test('continues if its members had succeeded', async () => {
       const outcome = await retriedAfter(() => world.jobs.cancel('j'), world.jobs.handler(room, ignore));
 
