@@ -1,8 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { ListPosition } from '../contracts/job-queries.ts';
-import type { StepStore } from '../contracts/step-store.ts';
 import type { Store } from '../contracts/store.ts';
-import { cancelRows } from '../job/cancel-job.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
 import type { Checkpoint } from '../job/steps.ts';
 import { nextTurn } from '../loops/waiting.ts';
@@ -32,16 +30,6 @@ export async function hasLostMembers(store: Store, root: JobKey, batches: readon
   return false;
 }
 
-/** The first of these jobs that was cancelled with a workflow. A new batch that adopted it would never get its work. */
-export async function findCancelledWithOwner(steps: StepStore, jobs: readonly JobSnapshot[]) {
-  for (const job of jobs.filter(isLost)) {
-    for (const id of await steps.batches.ownersOf(job.scope, job.id)) {
-      if ((await steps.history({ scope: job.scope, id }, cancelRows.cancelled)).length > 0) return job;
-    }
-  }
-  return undefined;
-}
-
-function isLost({ state, cancelRequestedAt }: JobSnapshot): boolean {
+export function isLost({ state, cancelRequestedAt }: JobSnapshot): boolean {
   return state === 'cancelled' || (state === 'running' && cancelRequestedAt !== null);
 }

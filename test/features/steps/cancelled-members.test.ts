@@ -252,10 +252,7 @@ forEachStore(world => {
       expect(await statesOf('trip', 'room')).toEqual(['failed', 'cancelled']);
     });
 
-    test.each([
-      ['fails if their owner was cancelled', 'j', 'failed'],
-      ['goes on if they were cancelled by id', 'room', 'succeeded'],
-    ])('is replaced by a job with the same members, which %s', async (_, cancelled, state) => {
+    test.each(['j', 'room'])('is not replaced by a job with the same members after a cancel of %s', async cancelled => {
       const handler = await given(world, async job => {
         await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [room.create(null, { id: 'room' })]));
         await job.waitForBatch('batch', aDay);
@@ -266,7 +263,7 @@ forEachStore(world => {
       await world.jobs.submit(flow.create(null, { id: 'new' }));
       await world.drain(handler);
 
-      expect(await world.stateOf('new')).toBe(state);
+      expect(await world.stateOf('new')).toBe('failed');
     });
 
     test('continues if its members had succeeded', async () => {
