@@ -292,6 +292,24 @@ forEachStore(world => {
     });
   });
 
+  test('a batch accepts a job that its parent has cancelled, and counts it', async () => {
+    const parent = member.create(1, { id: 'parent' });
+    const child = room.create(null, { id: 'room', after: [parent] });
+    await world.jobs.submit([parent, child]);
+    await world.jobs.cancel('parent');
+    await until(async () => (await world.stateOf('room')) === 'cancelled');
+    const counts: unknown[] = [];
+
+    await world.drain(
+      await given(world, async job => {
+        await job.transactionalStep('a', em => job.stageBatch(em, 'batch', [child]));
+        counts.push(await job.waitForBatch('batch', aDay));
+      }),
+    );
+
+    expect(counts).toMatchObject([{ cancelled: 1 }]);
+  });
+
   test("a member of a cancelled owner doesn't return with a parent", async () => {
     const parent = member.create(1, { id: 'parent' });
     await world.jobs.submit(parent);
