@@ -22,9 +22,9 @@ test('a job that waits for a batch is cancelled with its members, and retried wi
     await page.locator('#step-value').getByText('<script>alert(2)</script>').waitFor();
 
     await page.locator('summary', { hasText: 'Cancel…' }).click();
+    await page.getByText('This also cancels its 3').waitFor();
     await page.getByRole('button', { name: 'Cancel job' }).click();
-    await page.getByRole('button', { name: 'Cancel 3 jobs' }).click();
-    await page.getByText('3 jobs were cancelled').waitFor();
+    await page.getByText('The job was cancelled and won’t start').waitFor();
 
     await openOwner();
     await page.getByText('0 of 3 succeeded, 3 cancelled').waitFor();
