@@ -85,7 +85,7 @@ function defineTests(world: StepWorld): void {
       const handler = await aWaiter();
       if (state === 'waits') await world.drain(handler);
 
-      expect(await after(() => world.jobs.signal(flow, 'j', 'go', 'theirs'), send)).toBe('conflict');
+      expect(await after(() => world.jobs.signal(flow, 'j', 'go', 'theirs'), send)).toBe('already_sent');
 
       await world.drain(handler);
       expect(received).toEqual(['theirs']);

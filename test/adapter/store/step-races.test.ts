@@ -155,7 +155,7 @@ forEachDriver(driver => {
       expect(await stepsOf(on).history(attempt)).toMatchObject([{ state: 'sent', value: 'true' }]);
     });
 
-    test("makes a second sender's answer `conflict`, whose transaction goes on", async () => {
+    test("makes a second sender's answer `already_sent`, whose transaction goes on", async () => {
       const attempt = await aRunningJob(on);
       const [first, second] = [await openTransaction(on), await openTransaction(on)];
       await stepsOf(first).signal(attempt, approval);
@@ -164,7 +164,7 @@ forEachDriver(driver => {
       await untilBlocked(on.orm);
       await first.commit();
 
-      expect(await answer).toBe('conflict');
+      expect(await answer).toBe('already_sent');
       expect(await stepsOf(second).history(attempt)).toMatchObject([{ value: 'true' }]);
       await second.commit();
     });
