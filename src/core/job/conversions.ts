@@ -1,0 +1,129 @@
+import { InvalidOptionError } from '../basics/errors.ts';
+import { PayloadInvalidError } from '../basics/handler-errors.ts';
+import { parseJson } from '../input/parse-json.ts';
+import { jsonText } from './json-text.ts';
+import { asOption, checkedName } from './option-checks.ts';
+import { maxPayloadBytes } from './payload.ts';
+
+/**
+ * The `from` option. A function converts the payloads of an older version of the definition's name. An object stands
+ * for a former name, and has such a function for each of its versions.
+ */
+export type Conversions<Input> = Readonly<Record<string, Convert<Input> | Readonly<Record<string, Convert<Input>>>>>;
+
+// oxlint-disable-next-line typescript/no-explicit-any -- the user annotates the parameter with the old payload's type
+type Convert<Input> = (old: any) => NoInfer<Input> | KeepsLiterals;
+
+/** No value has this type. TypeScript types a conversion before the schema, and would widen its `'EUR'` to `string`. */
+type KeepsLiterals = { readonly [key: string]: '' | 0 | true | KeepsLiterals } & { readonly [Symbol.species]: never };
+
+export interface DefinitionKey {
+  readonly name: string;
+  readonly version: string;
+}
+
+/** An older name and version that a definition reads. */
+export interface Conversion extends DefinitionKey {
+  readonly convert: Convert<unknown>;
+}
+
+/** A job or message as it is stored. */
+export interface StoredPayload extends DefinitionKey {
+  readonly payload: string;
+}
+
+/** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
+const fromField = Symbol.for('mikro-orm-jobs.definition.from');
+
+interface WithConversions {
+  readonly [fromField]?: { readonly conversions: readonly Conversion[]; readonly formerNames: readonly string[] };
+}
+
+/** The internal field of a job or message definition with `from`. @throws InvalidOptionError */
+export function conversionFields(own: DefinitionKey, from: unknown): WithConversions {
+  if (from === undefined) return {};
+
+  const entries = entriesOf('from', from, 'be an object whose keys are older versions or former names');
+  const conversions = entries.flatMap(([key, value]) => {
+    if (typeof value === 'function') return checkedConversion(own, own.name, key, value);
+
+    const name = asOption('from', key, each => checkedName('name', each));
+    const versions = entriesOf(`from.${name}`, value, 'be a function for a version, or an object for a former name');
+    if (name === own.name && versions.length > 0) {
+      throw new InvalidOptionError('from', "list the versions of the definition's own name directly", name);
+    }
+    return versions.map(([version, convert]) => checkedConversion(own, name, version, convert));
+  });
+  const formerNames = entries.flatMap(([key, value]) => (typeof value === 'function' ? [] : key));
+
+  return { [fromField]: { conversions, formerNames } };
+}
+
+function entriesOf(option: string, value: unknown, rule: string): Array<[string, unknown]> {
+  // A definition or a schema is an object too, but its methods aren't conversions.
+  if (Object.prototype.toString.call(value) !== '[object Object]' || 'parse' in (value as object)) {
+    throw new InvalidOptionError(option, rule, value);
+  }
+
+  return Object.entries(value as object);
+}
+
+function checkedConversion(own: DefinitionKey, name: string, version: string, convert: unknown): Conversion {
+  const option = name === own.name ? `from.${version}` : `from.${name}.${version}`;
+  asOption('from', version, each => checkedName('version', each, 64));
+  if (typeof convert !== 'function' || Object.prototype.toString.call(convert) !== '[object Function]') {
+    throw new InvalidOptionError(option, 'be a synchronous function that returns the current payload', convert);
+  }
+  if (name === own.name && version === own.version) {
+    throw new InvalidOptionError('from', "not have the definition's own version: give it a new `version`", version);
+  }
+
+  return { name, version, convert: convert as Convert<unknown> };
+}
+
+/** The older names and versions that a definition converts. */
+export function conversionsOf(definition: object): readonly Conversion[] {
+  return (definition as WithConversions)[fromField]?.conversions ?? [];
+}
+
+/** The names in a definition's `from`, in order. They include those without a version, which may be its own. */
+export function formerNamesOf(definition: object): readonly string[] {
+  return (definition as WithConversions)[fromField]?.formerNames ?? [];
+}
+
+/** The conversion with which a definition reads what is stored under this name and version. */
+export function conversionFor(definition: object, { name, version }: DefinitionKey): Conversion | undefined {
+  return (definition as WithConversions)[fromField]?.conversions.find(x => x.name === name && x.version === version);
+}
+
+/** Whether this is the definition's own name and version, or one that it converts. */
+export function isReadBy(definition: DefinitionKey, stored: DefinitionKey): boolean {
+  const isOwn = stored.name === definition.name && stored.version === definition.version;
+  return isOwn || conversionFor(definition, stored) !== undefined;
+}
+
+/**
+ * Parses a stored payload as the definition's handler receives it. Check `isReadBy` first.
+ *
+ * @throws PayloadInvalidError if the conversion throws, or the schema refuses the payload
+ */
+export function parseStored<Output>(definition: { parse(json: string): Output }, stored: StoredPayload): Output {
+  return definition.parse(currentPayload(definition, stored));
+}
+
+/**
+ * The JSON text of a stored payload in the definition's current shape; the stored text if no conversion applies.
+ *
+ * @throws PayloadInvalidError if the conversion throws, or returns what can't be a payload
+ */
+export function currentPayload(definition: object, stored: StoredPayload): string {
+  const convert = conversionFor(definition, stored)?.convert;
+  if (convert === undefined) return stored.payload;
+
+  try {
+    return jsonText(convert(parseJson(stored.payload)), { maxBytes: maxPayloadBytes, hasSchema: true }).text;
+  } catch (error) {
+    const message = `The conversion from "${stored.name}" version "${stored.version}" failed.`;
+    throw new PayloadInvalidError(message, { cause: error });
+  }
+}
