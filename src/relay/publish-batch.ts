@@ -1,3 +1,4 @@
+import { classify } from '../core/attempts/settlement.ts';
 import { withCauses } from '../core/basics/error-text.ts';
 import { slicesOf } from '../core/basics/slices.ts';
 import { isUnavailable, type OutgoingMessage, type PublishAnswer } from '../core/messages/transport.ts';
@@ -94,6 +95,9 @@ class Batch {
         }
         rejections.blamed(group[0]!);
         this.deliveries.set(group[0]!.id, { was: 'refused', error: rejection.error });
+      } else if (classify(rejection.error, 0).kind === 'throttled') {
+        // A probe would resend a message before its `Retry-After`.
+        group.forEach(({ id }) => this.deliveries.set(id, { was: 'postponed', error: rejection.error as Error }));
       } else if (isSuspect) {
         this.#split(group, rejection);
       } else {

@@ -1,4 +1,4 @@
-import { classify } from '../core/attempts/settlement.ts';
+import { classify, retryFor } from '../core/attempts/settlement.ts';
 import { unpackTraceState } from '../core/basics/baggage.ts';
 import { microsOfMs, type Micros } from '../core/basics/clock.ts';
 import { errorText } from '../core/basics/error-text.ts';
@@ -6,7 +6,6 @@ import { shown } from '../core/basics/errors.ts';
 import { slicesOf } from '../core/basics/slices.ts';
 import { cutToBytes, sha256, storable } from '../core/basics/text.ts';
 import type { ClaimedMessages, MessageOutcome, StoredMessage } from '../core/contracts/messages.ts';
-import { retryDelayMs } from '../core/job/retry-policy.ts';
 import { withTimeout } from '../core/loops/waiting.ts';
 import { contentOf } from '../core/messages/message.ts';
 import { rejectsOnlyInOutage, type OutgoingMessage, type PublishAnswer } from '../core/messages/transport.ts';
@@ -256,7 +255,6 @@ function shuffled<T>(items: readonly T[], random: () => number): T[] {
     .map(({ item }) => item);
 }
 
-const hour: Micros = 3_600_000_000;
 const shortestPostponement: Micros = 1_000_000;
 const longestPostponement: Micros = 30_000_000;
 const maxReceiptBytes = 8192;
@@ -283,7 +281,10 @@ function outcomeOf(message: StoredMessage, delivery: Delivery, context: OutcomeC
     case 'postponed': {
       // The delay grows with the message's age, because no failure is counted that could set it.
       const delay = Math.min(Math.max(Math.round((now - createdAt) / 4), shortestPostponement), longestPostponement);
-      return { id, state: 'pending', nextSendAt: now + delay, error: null, wasSent: true };
+      const { at } = retryFor(delivery.error, { ...context.options.retry, baseMs: 0 }, 1, { now, random: 0 });
+      return at === null
+        ? failed(message, delivery.error, context)
+        : { id, state: 'pending', nextSendAt: Math.max(now + delay, at), error: null, wasSent: true };
     }
     case 'unknown':
     case 'unsent':
@@ -309,8 +310,8 @@ function failed(
   const again = (nextSendAt: Micros, what: string | null) => {
     return { id, state: 'pending', nextSendAt, error: what, wasSent: true } as const;
   };
-  const stopped = (stopCode: 'refused' | 'failures_exhausted') => {
-    return { id, state: 'review', stopCode, error: text, wasSent: true } as const;
+  const stopped = (stopCode: 'refused' | 'failures_exhausted', what = text) => {
+    return { id, state: 'review', stopCode, error: what, wasSent: true } as const;
   };
 
   if (why.kind === 'snoozed') {
@@ -323,8 +324,6 @@ function failed(
     return stopped('failures_exhausted');
   }
 
-  const afterBackoff = now + microsOfMs(retryDelayMs(retry, failureCount + 1, random()));
-  return why.kind === 'throttled'
-    ? again(Math.max(Math.min(why.at, now + hour), why.isMinimum ? afterBackoff : now), text)
-    : again(afterBackoff, text);
+  const next = retryFor(error, retry, failureCount + 1, { now, random: random() });
+  return next.at === null ? stopped('refused', errorText(next.error)) : again(next.at, text);
 }

@@ -183,6 +183,18 @@ forEachDriver(driver => {
     expect(world.log.of('relay_failed')).toEqual([]);
   });
 
+  test('a RetryAfterError that rejects a whole call postpones all its messages until then', async () => {
+    let calls = 0;
+    world.receiver.answer = () => (calls++, Promise.reject(new RetryAfterError('5h')));
+    await world.add(ids(3));
+    await world.relay().start();
+
+    const nextSendAt = new Date(world.clock.now() / 1000 + 18_000_000);
+    await until(async () => (await world.message('m-3')).nextSendAt?.getTime() === nextSendAt.getTime());
+    expect(await world.message('m-1')).toMatchObject({ state: 'pending', failureCount: 0, nextSendAt });
+    expect(calls).toBe(1);
+  });
+
   describe("the receiver's result for a message affects only that message", () => {
     test.each([
       [
@@ -191,6 +203,11 @@ forEachDriver(driver => {
         { state: 'pending', failureCount: 1, lastError: expect.stringContaining('busy') },
       ],
       ['a RetryAfterError', () => new RetryAfterError('2m'), { state: 'pending', failureCount: 1 }],
+      [
+        'a RetryAfterError of over a day',
+        () => new RetryAfterError('25h'),
+        { state: 'review', stopCode: 'refused', lastError: expect.stringContaining('exceeds both a day') },
+      ],
       ['a SnoozeError', () => new SnoozeError('2m'), { state: 'pending', failureCount: 0, lastError: null }],
       [
         'a PermanentError',

@@ -228,6 +228,8 @@ describe.each([false, true])('with `allowPrivate: %s`', isAllowed => {
     [410, {}, { code: 'PERMANENT' }],
     [429, { 'retry-after': '120' }, { code: 'RETRY_AFTER', name: 'RetryAfterError' }],
     [503, { 'retry-after': 'Fri, 01 Jan 2100 00:00:00 GMT' }, { code: 'RETRY_AFTER', after: new Date('2100-01-01') }],
+    [403, { 'retry-after': '60' }, { code: 'RETRY_AFTER', after: 60_000 }],
+    [429, { 'retry-after': '9'.repeat(30) }, { code: 'RETRY_AFTER' }],
     [503, {}, { name: 'Error' }],
     [429, { 'retry-after': 'soon' }, { name: 'Error' }],
     [500, {}, { name: 'Error', message: 'The receiver of the webhook answered 500: sorry' }],
@@ -357,6 +359,7 @@ describe.each([false, true])('with `allowPrivate: %s`', isAllowed => {
 
   test.each([
     ['0', 60_000],
+    ['86400', 86_400_000],
     ['Thu, 01 Jan 2015 00:00:00 GMT', 60_000],
     ['Fri, 01 Jan 2100 00:10:00 GMT', 600_000],
   ])('Retry-After: %s can lengthen the backoff but not shorten it', async (retryAfter, delayMs) => {

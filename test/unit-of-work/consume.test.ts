@@ -338,15 +338,17 @@ forEachDriver(driver => {
       expect(consumed).toMatchObject({ outcome: 'dead_lettered', error: { code: 'UNIT_ROLLED_BACK' } });
     });
 
-    test('with a RetryAfterError is retried at that time, at most an hour later, and counts a failure', async () => {
+    test('with a RetryAfterError is retried at that time, and is a dead letter if that is over a day away', async () => {
       expect(await fails(new RetryAfterError('5m'))).toMatchObject({
         outcome: 'failed',
         retryAt: new Date(inMs(world.time, 300_000) / 1000),
       });
       world.time.advance(300_000);
       expect(await fails(new RetryAfterError('2d'))).toMatchObject({
-        retryAt: new Date(inMs(world.time, 3_600_000) / 1000),
+        outcome: 'dead_lettered',
+        error: { message: expect.stringContaining('exceeds both a day') },
       });
+      expect((await receiptOf(world)).lastError).toContain('exceeds both a day');
       expect((await receiptOf(world)).failureCount).toBe(2);
     });
 

@@ -40,12 +40,9 @@ describe('a failure', () => {
     expect(verdict(new Error('x', { cause: new PermanentError('y') }), 0)).toEqual({ kind: 'dead_lettered' });
   });
 
-  test('with a retry time is retried then, at most an hour or the maximum delay later', () => {
+  test('with a retry time is retried then, however short `retry.cap` is', () => {
     expect(verdict(new RetryAfterError('90s'), 5)).toEqual({ kind: 'failed', nextAttemptAt: inMs(90_000) });
-    expect(verdict(new RetryAfterError('3h'), 0)).toMatchObject({ nextAttemptAt: inMs(3_600_000) });
-    expect(verdict(new RetryAfterError('3h'), 0, { retry: { cap: '2h' } })).toMatchObject({
-      nextAttemptAt: inMs(7_200_000),
-    });
+    expect(verdict(new RetryAfterError('3h'), 0)).toMatchObject({ nextAttemptAt: inMs(10_800_000) });
   });
 
   test('that is a snooze is not counted, however many failures came before', () => {

@@ -5,6 +5,7 @@ import { isTimeMistake } from '../basics/time-mistakes.ts';
 import { unsetRule } from '../basics/refuse-unset.ts';
 import {
   freesKey,
+  permanentRefusal,
   ResultInvalidError,
   type KeyInProgressError,
   type RetryAfterError,
@@ -37,7 +38,7 @@ export type Outcome =
 /** The returned value of an attempt whose middleware skipped the handler or caught its error. */
 export const noResult = Symbol('no result');
 
-const hourInMs = 3_600_000;
+const dayInMs = 86_400_000;
 
 export interface SettlementContext {
   readonly policy: ResolvedRetryPolicy | false;
@@ -146,25 +147,39 @@ function threw(attempt: Attempt, error: unknown, context: SettlementContext): Se
     case 'snoozed':
       return { ...base(attempt, context), outcome: 'snoozed', nextRunAt: Math.min(asked.at, latestInstant) };
     case 'throttled':
-      return rescheduled(attempt, 'throttled', error, context, policy => {
-        return throttledUntil(asked, policy, attempt.failureCount + 1, context);
-      });
+      return rescheduled(attempt, 'throttled', error, context);
     case 'transient':
       return rescheduled(attempt, 'handler_error', error, context);
   }
 }
 
-/** The time of the retry that a `RetryAfterError` has asked for. */
-export function throttledUntil(
-  asked: Extract<ErrorClass, { kind: 'throttled' }>,
+/** When to retry, or the error with which the work fails instead. */
+type Retry = { readonly at: Micros } | { readonly at: null; readonly error: unknown };
+
+/**
+ * The next try of a job, step or message that has failed `failures` times, now with `error`. A `RetryAfterError` is never
+ * shortened. Work that would wait for longer than a day fails instead, because nobody would notice its wait.
+ */
+export function retryFor(
+  error: unknown,
   policy: ResolvedRetryPolicy,
   failures: number,
   { now, random }: Pick<SettlementContext, 'now' | 'random'>,
-): Micros {
-  const longest = now + microsOfMs(Math.max(policy.capMs, hourInMs));
-  const backoffMs = asked.isMinimum ? retryDelayMs(policy, failures, random) : 0;
+): Retry {
+  const asked = classify(error, now);
+  const afterBackoff = now + microsOfMs(retryDelayMs(policy, failures, random));
+  if (asked.kind !== 'throttled') {
+    return { at: afterBackoff };
+  }
 
-  return Math.max(Math.min(asked.at, longest), now + microsOfMs(backoffMs));
+  return asked.at > now + microsOfMs(Math.max(policy.capMs, dayInMs))
+    ? { at: null, error: waitRefusal('both a day and `retry.cap`', error) }
+    : { at: asked.isMinimum ? Math.max(asked.at, afterBackoff) : asked.at };
+}
+
+/** It omits the requested time, so that the dead letters of one cause form one group. */
+function waitRefusal(limit: string, cause: unknown): Error {
+  return permanentRefusal(`Not retried, because the requested wait (Retry-After) exceeds ${limit}.`, { cause });
 }
 
 /** An abandoned handler's job is never retried, because the retry could run beside that handler. */
@@ -185,9 +200,6 @@ function rescheduled(
   failureReason: FailureReason,
   error: unknown,
   context: SettlementContext,
-  nextRunFor = (policy: ResolvedRetryPolicy): Micros => {
-    return context.now + microsOfMs(retryDelayMs(policy, attempt.failureCount + 1, context.random));
-  },
 ): Settlement {
   if (context.policy === false) {
     return failed(attempt, failureReason, error, context);
@@ -196,9 +208,15 @@ function rescheduled(
     return failed(attempt, failureReason === 'handler_error' ? 'attempts_exhausted' : failureReason, error, context);
   }
 
-  const nextRunAt = nextRunFor(context.policy);
+  const retry = retryFor(error, context.policy, attempt.failureCount + 1, context);
+  if (retry.at === null) {
+    return failed(attempt, failureReason, retry.error, context);
+  }
+
+  const nextRunAt = retry.at;
   if (attempt.retryUntil !== null && nextRunAt > attempt.retryUntil) {
-    return failed(attempt, 'retry_lifetime_expired', error, context);
+    const explained = failureReason === 'throttled' ? waitRefusal('`retry.lifetime`', error) : error;
+    return failed(attempt, 'retry_lifetime_expired', explained, context);
   }
 
   return { ...base(attempt, context), outcome: 'rescheduled', nextRunAt, failureReason, error: errorText(error) };

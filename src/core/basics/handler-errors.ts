@@ -31,8 +31,8 @@ export function freesKey(error: JobsError & { readonly [freesKeyField]?: boolean
 
 /**
  * Throw this from a handler to set the time of the retry, for example from the `Retry-After` header of an HTTP 429. It
- * uses up an attempt and counts as a failure with the reason `throttled`. The delay is limited to one hour, or to the
- * retry policy's `cap` if that is longer.
+ * uses up an attempt and counts as a failure with the reason `throttled`. The delay is never shortened: if it exceeds
+ * both a day and `retry.cap`, or ends after `retry.lifetime`, the work fails instead.
  */
 export class RetryAfterError extends JobsError {
   readonly code = 'RETRY_AFTER';

@@ -21,7 +21,7 @@ export interface OutgoingMessage extends Message {
 /**
  * The result for one message: `undefined` if accepted, a string if accepted (a receipt, which is stored with the
  * message), an error if rejected. A `PermanentError` sends the message to `review`. A `RetryAfterError` sets the time of
- * its retry, within an hour. A `SnoozeError` sets that time too, and counts no failure.
+ * its retry. A `SnoozeError` sets that time too, and counts no failure.
  */
 export type PublishAnswer = string | undefined | Error;
 

@@ -1,13 +1,13 @@
-import { classify, throttledUntil } from '../../core/attempts/settlement.ts';
+import { classify, retryFor } from '../../core/attempts/settlement.ts';
 import type { StepOptions } from '../../core/attempts/step-methods.ts';
-import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
+import type { Micros } from '../../core/basics/clock.ts';
 import { errorText, loggableError } from '../../core/basics/error-text.ts';
 import { isJobsError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { cutToBytes, shortened, storable } from '../../core/basics/text.ts';
 import { attemptFields } from '../../core/events/events.ts';
 import { checkedInteger } from '../../core/job/option-checks.ts';
-import { resolveRetryPolicy, retryDelayMs, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
+import { resolveRetryPolicy, type ResolvedRetryPolicy } from '../../core/job/retry-policy.ts';
 import { failureIn, type StepFailure } from '../../core/job/step-failures.ts';
 import { listedName, permanentStepError, type Checkpoint } from '../../core/job/steps.ts';
 import { openStep } from './checkpoints.ts';
@@ -71,7 +71,7 @@ export class StepRetries {
     error: unknown,
     value = failureIn(stored)?.returned,
   ): Promise<Suspension> {
-    const { run, sequence, checkpoints, clock, logger, environment, lazy } = this.#parts;
+    const { run, sequence, checkpoints, clock, random, logger, environment, lazy } = this.#parts;
     const asked = classify(error, clock.now());
     const isOfAttempt = isJobsError(error) && attemptErrors.includes(error.code);
     const isAborted = run.signal.aborted || sequence.isPropagated(error) || environment.hasOpenTransaction(lazy.em);
@@ -86,8 +86,12 @@ export class StepRetries {
     }
 
     const used = attemptsUsedBy(stored) + 1;
-    const isFinal = used >= policy.maxAttempts || asked.kind === 'permanent';
-    const deadline = isFinal ? null : this.#retryAt(policy, used, asked);
+    const retry =
+      used >= policy.maxAttempts || asked.kind === 'permanent'
+        ? { at: null, error }
+        : retryFor(error, policy.backoff, used, { now: clock.now(), random: random() });
+    const deadline = retry.at;
+    const isFinal = deadline === null;
     // A cancel job still needs the value of an interrupted attempt. A step that is `done` has none unless it succeeded.
     const returned = isFinal ? undefined : value;
     const step: Checkpoint = {
@@ -96,7 +100,7 @@ export class StepRetries {
       startedAt: sequence.enclosing?.startedAt,
       state: isFinal ? 'done' : 'open',
       value: JSON.stringify({
-        ...describe(error, used),
+        ...describe(retry.at === null ? retry.error : error, used),
         returned,
         ...(asked.kind === 'permanent' && { freesKey: asked.freesKey }),
       }),
@@ -152,15 +156,6 @@ export class StepRetries {
         'Retrying the job runs it again. To retry only the write, move it into a `job.transactionalStep()`.',
       { cause: error },
     );
-  }
-
-  #retryAt({ backoff }: StepPolicy, used: number, asked: ReturnType<typeof classify>): Micros {
-    const { clock, random } = this.#parts;
-    const context = { now: clock.now(), random: random() };
-
-    return asked.kind === 'throttled'
-      ? throttledUntil(asked, backoff, used, context)
-      : context.now + microsOfMs(retryDelayMs(backoff, used, context.random));
   }
 }
 

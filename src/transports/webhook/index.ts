@@ -1,3 +1,4 @@
+import type { Duration } from '../../core/basics/duration.ts';
 import { PermanentError, retryNoEarlierThan } from '../../core/basics/handler-errors.ts';
 import { withLinkedSignal } from '../../core/loops/linked-signal.ts';
 import { withoutBaggage } from '../../core/telemetry/telemetry.ts';
@@ -6,13 +7,13 @@ import { signedRequest, type SignedRequest, type Webhook } from './request.ts';
 
 export type { Webhook };
 
+const yearInMs = 365 * 86_400_000;
 const maxExcerpt = 500;
 /**
  * How much of an error response is read. More than the `maxExcerpt` characters that the error quotes, so that a
  * credential which begins within those is complete and can be redacted.
  */
 const maxRead = 32_768;
-const throttlingStatuses = [429, 502, 503, 504];
 
 /**
  * Sends a webhook from a job handler, signed according to Standard Webhooks (standardwebhooks.com). Resolves on a 2xx
@@ -24,7 +25,7 @@ const throttlingStatuses = [429, 502, 503, 504];
  *
  * @throws InvalidOptionError for an invalid option, before the request is sent
  * @throws PermanentError on 410 Gone. Without `allowPrivate`, also if the address isn't public, or `fetch` uses a proxy
- * @throws RetryAfterError on 429, 502, 503 or 504 with a valid `Retry-After` header. The job is retried at that time or
+ * @throws RetryAfterError on another status with a valid `Retry-After` header. The job is retried at that time or
  * after its backoff, whichever is later
  * @throws Error on any other response, a timeout or a network error, so that the job is retried by its retry policy
  */
@@ -82,7 +83,7 @@ async function refusalOf({ status, retryAfter, body }: Reply, redact: SignedRequ
     return new PermanentError(message);
   }
 
-  const retryAt = throttlingStatuses.includes(status) ? instantOf(retryAfter ?? '') : null;
+  const retryAt = delayOf(retryAfter ?? '');
   return retryAt === null ? new Error(message) : retryNoEarlierThan(retryAt, message);
 }
 
@@ -105,9 +106,10 @@ async function readBodyStart(body: Reply['body']): Promise<string> {
 }
 
 /** Parses `Retry-After`: seconds or an HTTP date. `Date.parse` alone would read `1.5` as a date in 2001. */
-function instantOf(retryAfter: string): Date | null {
-  const isSeconds = /^\d+(\.\d+)?$/.test(retryAfter);
-  const instant = new Date(isSeconds ? Date.now() + Number(retryAfter) * 1000 : Date.parse(retryAfter));
+function delayOf(retryAfter: string): Duration | Date | null {
+  // A duration counts on the clock that schedules the retry. The bound only keeps an absurd one valid.
+  if (/^\d+(\.\d+)?$/.test(retryAfter)) return Math.min(Number(retryAfter) * 1000, yearInMs);
 
+  const instant = new Date(retryAfter);
   return Number.isNaN(instant.getTime()) ? null : instant;
 }

@@ -94,12 +94,21 @@ forEachStore(world => {
 
   test.each<[string, Error, number[]]>([
     ['its own backoff', new Error('busy'), [5]],
-    ['a `RetryAfterError`', new RetryAfterError('1m'), [60]],
+    ['a `RetryAfterError`', new RetryAfterError('5h'), [18_000]],
+    ['a `RetryAfterError` of over a day', new RetryAfterError('25h'), []],
     ['a `PermanentError`', new PermanentError('declined'), []],
   ])("a step's retry follows %s", async (_, error, seconds) => {
     const options = { maxAttempts: 2, retry: { base: '5s' } } as const;
 
     expect(await runToEnd(await given(world, job => job.step('a', () => fail(error), options)))).toEqual(seconds);
+  });
+
+  test("the job's retry for one step waits for the `RetryAfterError` of a step beside it", async () => {
+    const step = (job: Flow, name: string, error: Error) => job.step(name, () => job.attempt > 1 || fail(error));
+    const both = async (job: Flow) =>
+      void (await Promise.all([step(job, 'a', new Error('busy')), step(job, 'b', new RetryAfterError('5h'))]));
+
+    expect(await runToEnd(await given(world, both))).toEqual([18_000]);
   });
 
   test.each([{}, { maxAttempts: 0 }, { maxAttempts: 1, retries: 1 }, { maxAttempts: 1, retry: { lifetime: 1 } }])(
