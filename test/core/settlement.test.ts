@@ -59,12 +59,12 @@ describe('the settlement of a finished attempt', () => {
 
     ['it threw a RetryAfterError', throttled, {}, {}, { outcome: 'rescheduled', failureReason: 'throttled', nextRunAt: now + 60 * second }],
     ['it threw a RetryAfterError of a day', threw(new RetryAfterError('1d')), {}, {}, { outcome: 'rescheduled', nextRunAt: now + 24 * hour }],
-    ['it threw a RetryAfterError of over a day', threw(new RetryAfterError('25h')), {}, {}, { outcome: 'failed', failureReason: 'throttled', error: expect.stringMatching(/exceeds both a day.*caused by: RetryAfterError/s) }],
+    ['it threw a RetryAfterError of over a day', threw(new RetryAfterError('25h')), {}, {}, { outcome: 'failed', failureReason: 'throttled', error: expect.stringMatching(/exceeds both a day.*caused by: RetryAfterError/s) as never }],
     ['it threw a RetryAfterError of two days, and the cap is longer', threw(new RetryAfterError('2d')), {}, { policy: aPolicy({ cap: '3d' }) }, { outcome: 'rescheduled', nextRunAt: now + 48 * hour }],
     ['it threw a RetryAfterError with a past time', threw(new RetryAfterError(new Date(0))), {}, {}, { outcome: 'rescheduled', nextRunAt: now }],
     ['it threw a RetryAfterError in its last attempt', throttled, last, {}, { outcome: 'failed', failureReason: 'throttled' }],
     ['it threw a RetryAfterError, and is never retried', throttled, {}, { policy: false }, { outcome: 'failed', failureReason: 'throttled' }],
-    ['it threw a RetryAfterError beyond its lifetime', throttled, { retryUntil: now + second }, {}, { outcome: 'failed', failureReason: 'retry_lifetime_expired', error: expect.stringContaining('exceeds `retry.lifetime`') }],
+    ['it threw a RetryAfterError beyond its lifetime', throttled, { retryUntil: now + second }, {}, { outcome: 'failed', failureReason: 'retry_lifetime_expired', error: expect.stringContaining('exceeds `retry.lifetime`') as never }],
 
     ['it snoozed', snoozed, {}, {}, { outcome: 'snoozed', nextRunAt: now + 300 * second }],
     ['it snoozed in its last attempt', snoozed, last, {}, { outcome: 'snoozed' }],

@@ -185,7 +185,10 @@ forEachDriver(driver => {
 
   test('a RetryAfterError that rejects a whole call postpones all its messages until then', async () => {
     let calls = 0;
-    world.receiver.answer = () => (calls++, Promise.reject(new RetryAfterError('5h')));
+    world.receiver.answer = () => {
+      calls++;
+      throw new RetryAfterError('5h');
+    };
     await world.add(ids(3));
     await world.relay().start();
 

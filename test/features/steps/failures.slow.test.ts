@@ -104,7 +104,7 @@ forEachStore(world => {
   });
 
   test("the job's retry for one step waits for the `RetryAfterError` of a step beside it", async () => {
-    const step = (job: Flow, name: string, error: Error) => job.step(name, () => job.attempt > 1 || fail(error));
+    const step = (job: Flow, name: 'a' | 'b', error: Error) => job.step(name, () => job.attempt > 1 || fail(error));
     const both = async (job: Flow) =>
       void (await Promise.all([step(job, 'a', new Error('busy')), step(job, 'b', new RetryAfterError('5h'))]));
 
