@@ -28,6 +28,7 @@ import {
   checkedScope,
   checkedText,
 } from '../../core/job/option-checks.ts';
+import { keyNameOf } from '../../core/job/key-name.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { checkedSubmission, type Submission } from '../../core/job/submission.ts';
 import { afterCancel } from '../../core/workflows/cancel-members.ts';
@@ -181,7 +182,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     listByKey: (definition: AnyDefinition, key: string) => {
       return withStores('listByKey()', async ({ jobs }) => {
         checkDefinition(definition);
-        return jobs.listByKey({ scope: checked, name: definition.name, key: checkedText('key', key) });
+        return jobs.listByKey({ scope: checked, name: keyNameOf(definition), key: checkedText('key', key) });
       });
     },
     attempts: (id: string, options: AttemptsOptions | number = {}) => {

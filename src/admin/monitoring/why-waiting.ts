@@ -4,7 +4,7 @@ import type { BoundedCount } from '../../core/contracts/job-queries.ts';
 import type { LaneName } from '../../core/contracts/limits.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { awaitedMembersNote } from '../../core/internal-api/awaited-members.ts';
-import { awaitsKey } from '../../core/job/dedupe.ts';
+import { awaitsKey, dedupeKeyOf } from '../../core/job/dedupe.ts';
 import { expiryPrefix, expiryReason } from '../../core/job/expiry.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { unknownWorkflowNote } from '../../core/job/step-failures.ts';
@@ -107,9 +107,9 @@ async function countBefore(
   return { count: Math.min(count, maxCount), isMore: plain.isMore || count > maxCount };
 }
 
-async function holderIdOf(jobs: Store, { scope, id, name, dedupe }: JobSnapshot): Promise<string | undefined> {
-  const ofKey = await jobs.listByKey({ scope, name, key: dedupe!.key });
-  return ofKey.find(job => job.id !== id && !awaitsKey(job))?.id;
+async function holderIdOf(jobs: Store, awaiting: JobSnapshot): Promise<string | undefined> {
+  const ofKey = await jobs.listByKey(dedupeKeyOf(awaiting));
+  return ofKey.find(job => job.id !== awaiting.id && !awaitsKey(job))?.id;
 }
 
 async function runningIn(jobs: Store, queue: string, maxRunning: number): Promise<number> {

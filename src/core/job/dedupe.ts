@@ -9,7 +9,7 @@ import { asSubmission, checkedName } from './option-checks.ts';
 
 /** The `dedupe` option of a submission. */
 export interface DedupeOptions {
-  /** 1 to 255 characters. The key belongs to the job's scope and definition name, across versions and queues. */
+  /** 1 to 255 characters. The key belongs to the job's scope and definition, across versions, renames and queues. */
   readonly key: string;
   /**
    * `'active'`: while a job with the key is unfinished, a submission returns that job. It may be running already, and
@@ -39,6 +39,8 @@ export interface Dedupe {
   readonly while: 'active' | 'waiting';
   readonly replace: boolean;
   readonly maxDelayMs: number | null;
+  /** The former name that the key belongs to. Absent unless the job's definition was renamed with `from`. */
+  readonly name?: string;
 }
 
 /** A `dedupe` key with the scope and definition name that it belongs to. */
@@ -48,14 +50,22 @@ export interface DedupeKey {
   readonly key: string;
 }
 
+/** What a definition contributes to the `dedupe` of its submissions. */
+export interface DefinedDedupe {
+  readonly name: string;
+  readonly keyName?: string;
+  readonly hasSignals?: boolean;
+  readonly expiry?: Expiry | undefined;
+}
+
 /** @throws InvalidSubmissionError if the option is invalid, or can't be combined with another one of the submission */
 export function checkedDedupe(
   options: DedupeOptions,
   { after }: { readonly after: readonly string[] },
   hasExplicitId: boolean,
-  { hasSignals, expiry }: { readonly hasSignals?: boolean; readonly expiry?: Expiry | undefined },
+  { name, keyName = name, hasSignals, expiry }: DefinedDedupe,
 ): Dedupe {
-  const dedupe = resolveDedupe(options);
+  const dedupe = resolveDedupe(options, keyName === name ? undefined : keyName);
   if (dedupe.while === 'waiting' && (hasExplicitId || after.length > 0)) {
     throw new InvalidSubmissionError(hasExplicitId ? 'id' : 'after', `be omitted with ${whyMergeable}`);
   }
@@ -75,7 +85,7 @@ export function checkedDedupe(
 
 const whyMergeable = "`dedupe.while: 'waiting'` or `dedupe.replace`, because a merge may delete the job";
 
-function resolveDedupe(options: DedupeOptions): Dedupe {
+function resolveDedupe(options: DedupeOptions, name: string | undefined): Dedupe {
   asSubmission('dedupe', () => checkKnown(options, ['key', 'while', 'replace', 'maxDelay'], 'dedupe.'));
   const key = checkedName('dedupe.key', options.key);
   const { replace = false, while: mode = replace ? 'waiting' : 'active', maxDelay } = options;
@@ -95,7 +105,13 @@ function resolveDedupe(options: DedupeOptions): Dedupe {
 
   const maxDelayMs =
     maxDelay === undefined ? null : asSubmission('dedupe.maxDelay', () => durationMs(maxDelay, 'dedupe.maxDelay'));
-  return Object.freeze({ key, while: mode, replace, maxDelayMs });
+  return Object.freeze({
+    key,
+    while: mode,
+    replace,
+    maxDelayMs,
+    ...(name !== undefined && { name: checkedName('name', name) }),
+  });
 }
 
 /** Whether a job is inserted as `awaiting` and then merged with the other jobs of its key, which may delete it. */
@@ -125,9 +141,16 @@ export function dedupeHash({ scope, name, key }: DedupeKey): string {
   return sha256(`dedupe:${scope.length}:${scope}${name.length}:${name}${key.length}:${key}`);
 }
 
+type DedupedJob = Omit<DedupeKey, 'key'> & { readonly dedupe?: Dedupe | undefined };
+
 /** Null if the job has no `dedupe` option. */
-export function dedupeHashOf(job: Omit<DedupeKey, 'key'> & { readonly dedupe?: Dedupe | undefined }): string | null {
-  return job.dedupe === undefined ? null : dedupeHash({ scope: job.scope, name: job.name, key: job.dedupe.key });
+export function dedupeHashOf(job: DedupedJob): string | null {
+  return job.dedupe === undefined ? null : dedupeHash(dedupeKeyOf(job));
+}
+
+/** The key of a job that has the `dedupe` option. */
+export function dedupeKeyOf({ scope, name, dedupe }: DedupedJob): DedupeKey {
+  return { scope, name: dedupe!.name ?? name, key: dedupe!.key };
 }
 
 /** Parses the column `dedupe`. Returns undefined if it is null or a manual edit has made it unreadable. */
@@ -136,11 +159,8 @@ export function storedDedupeOf(text: unknown): Dedupe | undefined {
 }
 
 function parseDedupe(value: unknown): Dedupe {
-  const { key, while: mode, replace, maxDelayMs } = value as Dedupe;
-  return resolveDedupe({
-    key,
-    while: mode,
-    replace,
-    ...(maxDelayMs !== null && { maxDelay: storedDuration(maxDelayMs) }),
-  });
+  const { key, while: mode, replace, maxDelayMs, name } = value as Dedupe;
+  const maxDelay = maxDelayMs !== null && { maxDelay: storedDuration(maxDelayMs) };
+
+  return resolveDedupe({ key, while: mode, replace, ...maxDelay }, name);
 }

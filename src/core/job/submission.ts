@@ -7,8 +7,13 @@ import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import type { Logger } from '../basics/logger.ts';
 import type { Micros, SettableClock } from '../basics/clock.ts';
-import { checkedDedupe, refuseMergeableParents, type Dedupe, type DedupeOptions } from './dedupe.ts';
-import type { Expiry } from './expiry.ts';
+import {
+  checkedDedupe,
+  refuseMergeableParents,
+  type Dedupe,
+  type DedupeOptions,
+  type DefinedDedupe,
+} from './dedupe.ts';
 import {
   asSubmission,
   checkedId,
@@ -132,15 +137,13 @@ export interface Submission<Name extends string = string> extends JobKey, Stored
 }
 
 /** The defaults that a definition applies to its submissions. */
-export interface SubmissionDefaults<Name extends string = string> extends StoredOptions {
+export interface SubmissionDefaults<Name extends string = string> extends StoredOptions, DefinedDedupe {
   readonly name: Name;
   readonly version: string;
   readonly keep: Keep;
   readonly holdsByDefault?: boolean;
   readonly hasSteps?: boolean;
-  readonly hasSignals?: boolean;
   readonly subjectOf?: SubjectOf | undefined;
-  readonly expiry?: Expiry | undefined;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
 

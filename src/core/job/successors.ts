@@ -1,6 +1,6 @@
 import type { JobKey } from '../basics/job-key.ts';
 import { AsyncVariable } from '../loops/async-context.ts';
-import { dedupeHashOf, type DedupeKey } from './dedupe.ts';
+import { dedupeHashOf, dedupeKeyOf, type DedupeKey } from './dedupe.ts';
 import type { JobSnapshot, StageResult } from './snapshot.ts';
 import { withField, type Submission } from './submission.ts';
 
@@ -65,11 +65,11 @@ function isMoreUrgent({ priority, notBefore }: Submission, job: JobSnapshot): bo
 }
 
 async function successorOf(
-  { scope, name, dedupe }: Submission,
+  submission: Submission,
   holder: JobKey,
   listByKey: ListByKey,
 ): Promise<JobSnapshot | undefined> {
-  const jobs = await listByKey({ scope, name, key: dedupe!.key });
+  const jobs = await listByKey(dedupeKeyOf(submission));
   // In a snapshot from before the holder's start, an awaiting job may be one that has run since.
   const isCurrent = jobs.some(({ id, state }) => id === holder.id && state === 'running');
 

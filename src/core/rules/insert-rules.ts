@@ -1,6 +1,9 @@
+import { isDeepStrictEqual } from 'node:util';
 import { InvalidSubmissionError, JobIdentityConflictError, type IdentityDifference } from '../basics/errors.ts';
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
+import { parseJson } from '../input/parse-json.ts';
+import { conversionFor, currentPayload } from '../job/conversions.ts';
 import { expiryOf, isTooLate, type Expiry } from '../job/expiry.ts';
 import { orderedKeyOf, type LimitKeys } from '../job/limit.ts';
 import type { Matched } from '../job/snapshot.ts';
@@ -13,7 +16,7 @@ export type RequestFields = Pick<Submission, 'name' | 'version' | 'payload' | 'q
 /**
  * Returns the differences between a submission and the job stored under its scope and id; an empty array means the same
  * request. Strings are compared exactly, JSON isn't normalized, and a missing `notBefore` differs from one that equals
- * the creation time.
+ * the creation time. A job that the submission's definition converts to the same payload differs at most in `notBefore`.
  */
 export function differencesBetween(stored: RequestFields, submitted: RequestFields): IdentityDifference[] {
   const plain = (['name', 'version', 'queue', 'maxAttempts'] as const)
@@ -25,7 +28,19 @@ export function differencesBetween(stored: RequestFields, submitted: RequestFiel
       ? []
       : [{ field: 'notBefore' as const, stored: stored.notBefore, submitted: submitted.notBefore }];
 
-  return [...plain, ...payload, ...notBefore];
+  return plain.length > 0 && convertsTo(stored, submitted) ? notBefore : [...plain, ...payload, ...notBefore];
+}
+
+/** The order of fields is ignored, because a conversion rarely builds them in the caller's order. */
+function convertsTo(stored: RequestFields, submitted: RequestFields): boolean {
+  if (conversionFor(submitted, stored) === undefined) return false;
+
+  try {
+    return isDeepStrictEqual(parseJson(currentPayload(submitted, stored)), parseJson(submitted.payload));
+  } catch {
+    // A payload that can't be converted is another request, which the caller learns from the conflict.
+    return false;
+  }
 }
 
 /** @throws JobIdentityConflictError */

@@ -53,7 +53,7 @@ function submissionOf(original: Original, id: string): Submission {
     ...limitKeysOf(original),
     ...fromStoredKey(original.limitKey),
     ...(subject !== undefined && { subject }),
-    ...(dedupe !== undefined && { dedupe: Object.freeze({ key: dedupe.key, while: 'active', replace: false, maxDelayMs: null }) }),
+    ...(dedupe !== undefined && { dedupe: Object.freeze({ ...dedupe, while: 'active', replace: false, maxDelayMs: null }) }),
     keep: keep === 'nothing' ? 'job' : keep,
     metadata: Object.keys(metadata).length === 0 ? null : metadata,
     lifetimeMs: lifetimeMsOf(original),
