@@ -4,11 +4,14 @@ import { dateOf, latestInstant, microsOfMs, type SettableClock } from '../core/b
 import { parseJson } from '../core/input/parse-json.ts';
 import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
+import type { JobKey } from '../core/basics/job-key.ts';
 import { testBench, type StagedText, type TestBench } from '../core/contracts/test-bench.ts';
 import { checkDefinition, type AnyDefinition, type Payload } from '../core/job/definition.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { DrainResult } from './drain-result.ts';
-import { Drain, type DrainOptions } from './drain.ts';
+import { Drain, type DrainOptions, type KitStart } from './drain.ts';
+import { asDrain, Inline, stopInline, type InlineOptions, type InlineRun } from './inline.ts';
+import { JobEnd } from './job-end.ts';
 
 /** The testing kit of one `Jobs` instance. `Em` is the type of its EntityManager; undefined for `MemoryJobs`. */
 export interface TestKit<Em> {
@@ -36,6 +39,20 @@ export interface TestKit<Em> {
    * @throws TransactionRequiredError, EntityManagerMismatchError if `em` has no open transaction of this ORM
    */
   drain(options: DrainOptions<Em>): Promise<DrainResult>;
+  /**
+   * Drains after each commit that makes jobs due, before the call that has committed resolves. A handler's error never
+   * rejects that call. It lasts until `stop()`, or the next `testJobs()` or `inline()` for the same ORM.
+   */
+  inline(options: InlineOptions<Em>): InlineRun;
+  /**
+   * Drains, and moves the clock through a job's delay, sleeps, retries and timeouts until it has finished, in any state.
+   * Other jobs run as they become due, but schedules fire only at the start.
+   *
+   * @param job an id in the scope `''`, or an object with `scope` and `id`, such as the `job` that `submit()` returns
+   * @throws JobBlockedError if the job doesn't exist, or it or a job that it awaits has no handler or is paused
+   * @throws DrainLimitError if it hasn't finished after `limit` attempts
+   */
+  runToEnd(job: string | JobKey, options: DrainOptions<Em>): Promise<JobSnapshot>;
 }
 
 /**
@@ -58,11 +75,13 @@ export function testJobs<Em>(jobs: { readonly [testBench]: TestBench<Em> }): Tes
     throw new InvalidOptionError('jobs', 'be a `Jobs` or `MemoryJobs`', jobs);
   }
 
+  stopInline(bench);
   bench.clock.restore();
-  bench.clock.set(bench.clock.now());
+  const start = { at: bench.clock.now() };
+  bench.clock.set(start.at);
 
   return Object.freeze({
-    clock: new TestClock(bench.clock),
+    clock: new TestClock(bench.clock, start),
     staged: async (em: Em, definition?: AnyDefinition) => {
       if (definition !== undefined) {
         checkDefinition(definition);
@@ -70,16 +89,28 @@ export function testJobs<Em>(jobs: { readonly [testBench]: TestBench<Em> }): Tes
       const found = await bench.staged(em, definition ?? null);
       return found.map(job => stagedJob(job, definition)) as never;
     },
-    drain: (options: DrainOptions<Em>) => new Drain(bench, options).run(),
+    drain: (options: DrainOptions<Em>) => {
+      const drain = new Drain(bench, start, options);
+      return asDrain(() => drain.run());
+    },
+    inline: (options: InlineOptions<Em>) => new Inline(bench, start, options).start(jobs),
+    runToEnd: async (job: string | JobKey, options: DrainOptions<Em>) => {
+      const end = new JobEnd(job, bench.clock);
+      await asDrain(() => new Drain(bench, start, options).run(end));
+      return end.job;
+    },
   });
 }
 
 /** The fake clock of one `Jobs` instance. It is frozen until you move it. */
 export class TestClock {
   readonly #clock: SettableClock;
+  readonly #start: KitStart;
 
-  constructor(clock: SettableClock) {
+  /** @internal */
+  constructor(clock: SettableClock, start: KitStart) {
     this.#clock = clock;
+    this.#start = start;
   }
 
   /** The current time of this `Jobs` instance. */
@@ -100,6 +131,7 @@ export class TestClock {
   /** Sets the clock to a time from 1970 to 2255. It may move backward. @throws InvalidOptionError */
   set(to: Instant): void {
     this.#clock.set(checkedInstant('to', to));
+    this.#start.at = Math.min(this.#start.at, this.#clock.now());
   }
 
   /** Restores the instance's original clock. `testJobs`, `set` and `advance` freeze it again. */

@@ -23,6 +23,7 @@ import * as result from '../../src/core/job/result.ts';
 import * as wait from '../../src/admin/jobs/wait.ts';
 import * as indexList from '../../src/index.ts';
 import * as drainLimit from '../../src/testing/drain.ts';
+import { JobBlockedError } from '../../src/testing/job-end.ts';
 import * as testingList from '../../src/testing/index.ts';
 import * as rabbitmqList from '../../src/transports/rabbitmq/index.ts';
 import * as unitErrors from '../../src/unit-of-work/errors.ts';
@@ -43,6 +44,7 @@ const modules = {
   ...unitErrors,
   ...wait,
   ...drainLimit,
+  JobBlockedError,
   MissingPackageError: rabbitmqList.MissingPackageError,
 };
 const publicList: Record<string, unknown> = { ...indexList, ...testingList, ...rabbitmqList };
@@ -96,6 +98,7 @@ const examples: [JobsError, code: string, says: RegExp][] = [
   [new wait.WaitTimeoutError(key, null), 'WAIT_TIMEOUT', /"order-1" in scope "acme": it does not exist/],
   [new rabbitmqList.MissingPackageError('amqplib', { cause }), 'MISSING_PACKAGE', /requires the package amqplib.* npm install amqplib/],
   [new drainLimit.DrainLimitError(10), 'DRAIN_LIMIT', /ran 10 attempts .* raise `limit`/],
+  [new JobBlockedError(key, 'It is paused.'), 'JOB_BLOCKED', /can't run to its end. It is paused/],
   [new unitErrors.UnitRolledBackError('a stage failed', { cause }), 'UNIT_ROLLED_BACK', /a stage failed/],
   [new unitErrors.UnitEndedError('unit.stage()'), 'UNIT_ENDED', /`unit\.stage\(\)` was used after its unit of work/],
   [new unitErrors.ConcurrentUnitError(), 'CONCURRENT_UNIT', /Await the first before the second/],

@@ -168,7 +168,7 @@ export const layers: readonly Layer[] = [
   folder(
     'testing',
     ['core', 'admin', 'executor/attempts', 'executor/maintenance', 'executor'],
-    ['node:crypto', 'node:os'],
+    ['node:crypto', 'node:os', 'node:timers'],
   ),
 
   // Transports: each is its own subpath, which nothing imports.
