@@ -1,5 +1,6 @@
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { Store } from '../../core/contracts/store.ts';
+import { currentPayload } from '../../core/job/conversions.ts';
 import { hasResult, type AnyDefinition, type JobResult, type Payload } from '../../core/job/definition.ts';
 import type { JobDetails, JobSnapshot } from '../../core/job/snapshot.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
@@ -21,7 +22,7 @@ export async function getTypedJob(store: Store, definition: AnyDefinition, key: 
     return null;
   }
 
-  const payloadText = details.repairedPayload ?? details.payload;
+  const payloadText = currentPayload(definition, { ...details, payload: details.repairedPayload ?? details.payload });
   const result =
     details.result !== undefined && hasResult(definition)
       ? parsedResult(definition, key, { ...details, result: details.result })

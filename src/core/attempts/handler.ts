@@ -25,8 +25,9 @@ export interface RunningJob<P, Em, R = AnyValue> extends JobKey {
   readonly idempotencyKey: string;
   /** The output of the definition's schema; without a schema, the parsed JSON. */
   readonly payload: P;
-  /** The stored JSON string, byte for byte. */
+  /** The stored JSON string, byte for byte; for a job that `from` converts, the JSON of the conversion's result. */
   readonly payloadText: string;
+  /** The name and version are those of the handler's definition. Events and lists show the stored ones. */
   readonly name: string;
   readonly version: string;
   readonly queue: string;

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
 import { parseJson } from '../input/parse-json.ts';
@@ -34,9 +35,12 @@ export interface StoredPayload extends DefinitionKey {
 
 /** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
 const fromField = Symbol.for('mikro-orm-jobs.definition.from');
+/** The definitions with `from` whose `onFailure` or `onCancel` is this one. They add themselves when they are defined. */
+export const originalsField = Symbol.for('mikro-orm-jobs.definition.originals');
 
 interface WithConversions {
-  readonly [fromField]?: { readonly conversions: readonly Conversion[]; readonly formerNames: readonly string[] };
+  readonly [fromField]?: { readonly conversions: Conversion[]; readonly formerNames: readonly string[] };
+  readonly [originalsField]?: DefinitionKey[];
 }
 
 /** The internal field of a job or message definition with `from`. @throws InvalidOptionError */
@@ -81,6 +85,38 @@ function checkedConversion(own: DefinitionKey, name: string, version: string, co
   return { name, version, convert: convert as Convert<unknown> };
 }
 
+/**
+ * Lets a definition's `onFailure` or `onCancel` job read the payloads that the definition converts. Any process may
+ * enqueue that job, with a copy of the stored payload, so its version says which shape that has: `failureVersionFor`.
+ */
+export function shareConversions(definition: DefinitionKey, failureJob: DefinitionKey): void {
+  const { [fromField]: own, [originalsField]: originals } = failureJob as WithConversions;
+  const names = new Set([failureJob.name, ...formerNamesOf(failureJob)]);
+
+  originals?.push(definition);
+  for (const conversion of conversionsOf(definition)) {
+    for (const name of names) {
+      const key = { name, version: failureVersionFor(conversion) };
+      if (conversionFor(failureJob, key) === undefined) own?.conversions.push({ ...conversion, ...key });
+    }
+  }
+}
+
+/** Adapts the options of a definition's `onFailure` or `onCancel` job to a stored job, which it may convert. */
+export function failureJobFor<Options extends DefinitionKey>(
+  definition: object,
+  stored: DefinitionKey,
+  options: Options | undefined,
+): Options | undefined {
+  return options && conversionFor(definition, stored) ? { ...options, version: failureVersionFor(stored) } : options;
+}
+
+/** The version of the failure job of a converted job, such as `receipt.send@1`. Part of the stored format. */
+function failureVersionFor({ name, version }: DefinitionKey): string {
+  const text = `${name}@${version}`;
+  return text.length <= 64 ? text : createHash('sha256').update(text).digest('hex');
+}
+
 /** The older names and versions that a definition converts. */
 export function conversionsOf(definition: object): readonly Conversion[] {
   return (definition as WithConversions)[fromField]?.conversions ?? [];
@@ -109,6 +145,25 @@ export function isReadBy(definition: DefinitionKey, stored: DefinitionKey): bool
  */
 export function parseStored<Output>(definition: { parse(json: string): Output }, stored: StoredPayload): Output {
   return definition.parse(currentPayload(definition, stored));
+}
+
+/**
+ * A stored job as if its definition had created it: the same object unless something differs. A handler that several
+ * definitions share tells them apart by `name` or `failure.name`.
+ *
+ * @throws PayloadInvalidError like `currentPayload`
+ */
+export function asCurrent<Job extends StoredPayload & { readonly failure?: { readonly name: string } }>(
+  definition: DefinitionKey,
+  job: Job,
+): Job {
+  const { name, version, [originalsField]: originals } = definition as DefinitionKey & WithConversions;
+  const { failure } = job;
+  const original = failure && originals?.find(each => formerNamesOf(each).includes(failure.name));
+  if (job.name === name && job.version === version && original === undefined) return job;
+
+  const payload = currentPayload(definition, job);
+  return { ...job, name, version, payload, ...(original && { failure: { ...failure, name: original.name } }) };
 }
 
 /**

@@ -3,6 +3,7 @@ import { ResultInvalidError } from '../basics/handler-errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { asExact } from '../input/parse-json.ts';
 import type { KeylessEntity } from './missing-id.ts';
+import { isReadBy, type DefinitionKey } from './conversions.ts';
 import { parsePayload } from './payload.ts';
 import { isStandardSchema, type StandardSchema } from './standard-schema.ts';
 import type { JobState } from './states.ts';
@@ -119,11 +120,8 @@ export function parsedResult(definition: ResultDefinition, key: JobKey, job: Sto
   }
 }
 
-export function isOfDefinition(
-  job: Pick<StoredResult, 'name' | 'version'>,
-  definition: Pick<ResultDefinition, 'name' | 'version'>,
-): boolean {
-  return job.name === definition.name && job.version === definition.version;
+export function isOfDefinition(job: DefinitionKey, definition: DefinitionKey): boolean {
+  return isReadBy(definition, job);
 }
 
 export function schemaOf(option: ResultOption): StandardSchema | undefined {

@@ -1,6 +1,7 @@
 import type { ExecutorProblem, ExecutorSnapshot } from '../contracts/job-queries.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { cancelJobOptionsOf, type CancelJobOptions } from '../job/cancel-job.ts';
+import { failureJobFor, type DefinitionKey } from '../job/conversions.ts';
 import { failureJobOptionsOf, type FailureJobOptions } from '../job/failure-job.ts';
 import {
   checkedKeep,
@@ -12,17 +13,13 @@ import {
 import { checkedConcurrency, checkedRate, limitOf, type Limit } from '../job/limit.ts';
 import { readStored } from '../job/stored-fields.ts';
 
-interface DefinitionKey {
-  readonly name: string;
-  readonly version: string;
-}
-
 /**
  * The JSON in an executor's row. Other processes read it, including those of other releases: never change the meaning
  * of a key, and omit a key whose feature isn't used. `ProblemPublisher` adds `problems`.
  */
 export type ExecutorMetadata = {
-  readonly definitions: readonly DefinitionKey[];
+  /** The names and versions that it claims: those of its handlers, then those that their `from` converts. */
+  readonly definitions: ReadonlyArray<DefinitionKey & { readonly isConverted?: true }>;
   /** Null for all queues. */
   readonly queues: readonly string[] | null;
   readonly concurrency: number;
@@ -56,29 +53,45 @@ const omitted: Omit<FailureJobOptions, 'name'> = {
   lifetimeMs: null,
 };
 
+/** A stored name and version, with the definition that reads it. */
+export interface ServedKey extends DefinitionKey {
+  readonly definition: DefinitionKey;
+}
+
+/** The names and versions that an executor claims, in the order of its metadata's `definitions`. */
+export function servedKeys(definitions: readonly DefinitionKey[], converted: readonly ServedKey[]): ServedKey[] {
+  return [...definitions.map(each => ({ name: each.name, version: each.version, definition: each })), ...converted];
+}
+
 /** The part of an executor's metadata that describes its handlers' definitions, as `defineJob` returned them. */
 export function definitionsMetadata(
   definitions: readonly DefinitionKey[],
+  converted: readonly ServedKey[] = [],
 ): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'cancelJobs' | 'limits'> {
-  const failureJobs = storedFailureJobs(definitions.map(failureJobOptionsOf));
-  const cancelJobs = storedFailureJobs(definitions.map(cancelJobOptionsOf));
-  const limits = definitions.flatMap((definition, of) => {
+  const served = servedKeys(definitions, converted);
+  const failureJobs = storedFailureJobs(served, failureJobOptionsOf);
+  const cancelJobs = storedFailureJobs(served, cancelJobOptionsOf);
+  const limits = served.flatMap(({ definition }, of) => {
     const limit = limitOf(definition);
     return limit === undefined ? [] : [{ ...limit, of }];
   });
 
   return {
-    definitions: definitions.map(({ name, version }) => ({ name, version })),
+    definitions: served.map(({ name, version }, at) => ({
+      name,
+      version,
+      ...(at >= definitions.length && { isConverted: true }),
+    })),
     ...(failureJobs.length > 0 && { failureJobs }),
     ...(cancelJobs.length > 0 && { cancelJobs }),
     ...(limits.length > 0 && { limits }),
   };
 }
 
-/** @param declared the option of each definition */
-function storedFailureJobs(declared: ReadonlyArray<FailureJobOptions | undefined>): StoredFailureJob[] {
+function storedFailureJobs(served: readonly ServedKey[], optionsOf: typeof failureJobOptionsOf): StoredFailureJob[] {
   const byText = new Map<string, StoredFailureJob>();
-  declared.forEach((options, position) => {
+  served.forEach((each, position) => {
+    const options = failureJobFor(each.definition, each, optionsOf(each.definition));
     if (options !== undefined) {
       const text = JSON.stringify(options);
       byText.set(text, { ...withoutOmitted(options), of: [...(byText.get(text)?.of ?? []), position] });
