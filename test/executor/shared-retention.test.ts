@@ -1,7 +1,5 @@
-import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { resolveRetention, type ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
-import type { Store } from '../../src/core/contracts/store.ts';
-import { Pruner } from '../../src/executor/maintenance/pruner.ts';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import type { ExecutorOptions } from '../../src/core/attempts/executor-options.ts';
 import { defineJob, type Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { openHost } from '../faults/hostile/host.ts';
@@ -101,25 +99,5 @@ function servicesShare(jobsOf: () => Jobs): void {
     clock.advance(2 * day);
     await run(['mail'], { succeeded: '1h' });
     expect(await left()).toEqual([]);
-  });
-
-  test('pruning passes the jobs that stay longer only once a day, in one range for all definitions', async () => {
-    await run(['charge'], false);
-    await run(['mail', 'push'], { succeeded: '1h', cancelled: false });
-    const store = jobsOf().store as Store;
-    const prune = jest.spyOn(store, 'prune');
-    const clockCheck = { trustedTime: async () => ({ at: clock.now(), isNow: true }) };
-    const retention = resolveRetention({ succeeded: '1h' });
-    const pruner = new Pruner({ store, retention, clock, clockCheck, logger: new Log() });
-    const anHourAgo = clock.now() - hour * 1000;
-
-    for (const ms of [0, hour, day]) {
-      clock.advance(ms);
-      await pruner.run(() => true);
-    }
-
-    expect(prune.mock.calls.map(([{ shorter }]) => shorter)).toMatchObject(
-      [undefined, anHourAgo, undefined].map(from => [{ state: 'succeeded', names: ['mail', 'push'], from }]),
-    );
   });
 }

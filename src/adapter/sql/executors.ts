@@ -90,8 +90,9 @@ export function nextLeaseEnd(t: Tables, horizon: Micros) {
 export function distinctExecutors(t: Tables, recentFrom: Micros) {
   const isRecent = sql`case when state = 'active' or coalesce(lease_until, started_at) >= ${recentFrom} then 1 else 0 end`;
 
-  return sql<{ id: string; metadata: string; is_recent: Numeric; are_all_recent: Numeric }>`
-    select max(id) as id, metadata, max(${isRecent}) as is_recent, min(${isRecent}) as are_all_recent
+  return sql<{ id: string; metadata: string; is_recent: Numeric; are_all_recent: Numeric; ended_at: Numeric | null }>`
+    select max(id) as id, metadata, max(${isRecent}) as is_recent, min(${isRecent}) as are_all_recent,
+      case when count(*) = count(case when state <> 'active' then lease_until end) then max(lease_until) end as ended_at
     from ${t.executor} group by metadata
   `;
 }

@@ -1,5 +1,6 @@
 import { resultGraceMs } from '../../core/attempts/executor-options.ts';
 import { microsOfMs, type Micros } from '../../core/basics/clock.ts';
+import type { RetentionException } from '../../core/contracts/store.ts';
 import type { FinishedState } from '../../core/job/states.ts';
 import { isParent } from './dependencies.ts';
 import type { DependenciesBy, Prunable } from './dialect.ts';
@@ -19,8 +20,8 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
       return sql`
         select ${columnsOf('job', ['scope_hash', 'id', 'state'], 'j')}
         from ${t.job} j ${t.syntax.useIndex('durable_job_finished')}
-        where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before} and ${isNotNeeded}
-          ${prunable.from === undefined ? sql`` : sql`and j.finished_at >= ${prunable.from}`} ${prunable.condition ?? sql``}
+        where j.state = ${prunable.state} and j.finished_at is not null and j.finished_at < ${prunable.before}
+          ${prunable.from ? sql`and j.finished_at >= ${prunable.from}` : sql``} ${prunable.condition ?? sql``} and ${isNotNeeded}
         order by j.finished_at
         limit ${prunable.limit}
       `;
@@ -38,9 +39,31 @@ export function prunableJobs(t: Tables, prunable: Prunable, dependenciesBy: Depe
   }
 }
 
-/** An `and` condition on the job `j`. With a plain `in`, PostgreSQL would expect few rows, and sort them all. */
-export function withNames(names: readonly string[] | undefined): Statement {
-  return names === undefined ? sql`` : sql`and (case when j.name in (${list(names)}) then 1 end) is not null`;
+/**
+ * An `and` condition that the job `j` has expired. With a plain `in`, PostgreSQL would expect few rows, and sort them all.
+ *
+ * @param otherwise the cutoff of the jobs that no exception names
+ */
+export function hasExpired(exceptions: readonly RetentionException[], otherwise: Micros | null): Statement {
+  const named = [...new Set(exceptions.flatMap(({ names }) => names))];
+  const cases = exceptions.reduce(
+    (earlier, { names, from = 0, before }) =>
+      sql`${earlier} when j.finished_at < ${before ?? 0} and j.finished_at >= ${from} and j.name in (${list(names)}) then 1`,
+    sql`when j.finished_at < ${otherwise ?? 0} and j.name not in (${list(named)}) then 1`,
+  );
+
+  return sql`and (case ${cases} end) is not null`;
+}
+
+/** When the job after the first `limit` of a range finished; no row if the range ends before it. */
+export function endOfPage(t: Tables, { state, from = 0, before, limit }: ExpiredPage) {
+  return sql`
+    select ${columnsOf('job', ['finished_at'])}
+    from ${t.job} ${t.syntax.useIndex('durable_job_finished')}
+    where state = ${state} and finished_at is not null and finished_at >= ${from} and finished_at < ${before}
+    order by finished_at
+    limit 1 offset ${limit}
+  `;
 }
 
 /** An `and` condition on the job `j` that leaves out a result which a child may still read. */
@@ -68,6 +91,7 @@ export type ExpiredRow = TableRow<'job', 'scope_hash' | 'id' | 'finished_at'>;
 
 export interface ExpiredPage {
   readonly state: FinishedState;
+  readonly from?: Micros;
   readonly before: Micros;
   readonly limit: number;
 }
@@ -78,7 +102,7 @@ export interface ExpiredPage {
  */
 export function expiredKeys(
   t: Tables,
-  { state, before, limit }: ExpiredPage,
+  { state, from = 0, before, limit }: ExpiredPage,
   after: ExpiredRow | undefined,
 ): Statement<ExpiredRow> {
   const follows = (row: ExpiredRow) => {
@@ -89,7 +113,8 @@ export function expiredKeys(
   return sql`
     select ${columnsOf('job', ['scope_hash', 'id', 'finished_at'])}
     from ${t.job} ${t.syntax.useIndex('durable_job_finished')}
-    where state = ${state} and finished_at is not null and finished_at < ${before} ${after ? follows(after) : sql``}
+    where state = ${state} and finished_at is not null and finished_at >= ${from} and finished_at < ${before}
+      ${after ? follows(after) : sql``}
     order by finished_at, scope_hash, id
     limit ${limit}
   `;

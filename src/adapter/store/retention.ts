@@ -2,7 +2,7 @@ import type { Clock, Micros } from '../../core/basics/clock.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
 import type { DoneBy } from '../../core/contracts/audit-queries.ts';
-import type { Conditional } from '../../core/contracts/operator-actions.ts';
+import type { Conditional, PruneAnswer } from '../../core/contracts/operator-actions.ts';
 import type { SharedPrunePolicy } from '../../core/contracts/store.ts';
 import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { noteOf } from '../../core/rules/audit-note.ts';
@@ -14,10 +14,11 @@ import type { DeletedRow, Prunable, SqlDialect } from '../sql/dialect.ts';
 import { hashedKey, rowKey, rowKeyOf } from '../sql/job-row.ts';
 import { limitMetadata, longestOverriddenPeriod, pageOfKeys } from '../sql/limit-keys.ts';
 import {
+  endOfPage,
   expiredKeys,
+  hasExpired,
   mayReadResults,
   unlessResultIsNeeded,
-  withNames,
   type ExpiredPage,
   type ExpiredRow,
 } from '../sql/retention.ts';
@@ -27,6 +28,7 @@ import { list, sql, type Statement } from '../sql/statement.ts';
 import { pageOfStepOwners, type StepOwner } from '../sql/steps.ts';
 import { AuditTrail } from './audit-trail.ts';
 import type { Continuations } from './continuations.ts';
+import { PruneRanges, type PruneRange } from './prune-ranges.ts';
 import { runIfStepsReadable } from './batches.ts';
 import type { StoreDeps } from './store-deps.ts';
 
@@ -49,14 +51,13 @@ export class FinishedJobs {
     this.#expired = new ExpiredJobs(session, prunable => this.#delete(prunable));
   }
 
-  /** @returns the number of deleted jobs */
-  async prune(policy: SharedPrunePolicy): Promise<number> {
+  async prune(policy: SharedPrunePolicy): Promise<Pruned> {
     const now = this.#clock.now();
     const forLimits = await unlessSpared({ session: this.#session, dialect: this.#dialect }, policy, now);
     const forBatches = await unlessMember({ session: this.#session, dialect: this.#dialect }, now);
     const forChildren = unlessResultIsNeeded(this.#session.tables, this.#dialect.dependenciesBy, now);
 
-    return this.#expired.prune(policy, sql`${forLimits} ${forBatches} ${forChildren}`);
+    return this.#expired.prune(policy, sql`${forLimits} ${forBatches} ${forChildren}`, now);
   }
 
   /** @returns the number of deleted jobs */
@@ -110,18 +111,18 @@ export class FinishedJobs {
 
 type Page = ExpiredPage & { readonly condition: Statement };
 
-/** The jobs of a state, or those of some definitions, that one scan deletes. */
-interface Range {
+type Pruned = Omit<PruneAnswer, 'executors'>;
+
+/** A part of a state's jobs that one statement reads. */
+interface Scan {
   readonly state: FinishedState;
-  readonly names?: readonly string[];
-  readonly from?: Micros | undefined;
-  readonly before: Micros | null;
+  readonly range: PruneRange;
+  /** Selects the expired jobs, if the range also has others. */
+  readonly filter?: Statement;
 }
 
-function keyOf({ state, names = [] }: Range): string {
-  return JSON.stringify([state, names]);
-}
-
+/** Bounds the jobs that one statement passes because they stay longer. */
+const maxRowsPerScan = 10_000;
 /** Bounds the failed statements of one call when the database refuses to delete most rows. */
 const maxRefusals = 100;
 
@@ -132,10 +133,11 @@ const maxRefusals = 100;
 class ExpiredJobs {
   readonly #session: Session;
   readonly #delete: (prunable: Prunable) => Promise<DeletedRow[]>;
-  /** Per range, the last row that `#deleteByKey` tried. The next `prune()` continues after it. */
-  readonly #positions = new Map<string, ExpiredRow>();
+  readonly #ranges = new PruneRanges();
+  /** The last row that `#deleteByKey` tried, per state or filtered range. The next `prune()` continues after it. */
+  readonly #positions = new Map<PruneRange | FinishedState, ExpiredRow>();
   /** Where the last batch ended, if it was full. Each batch would otherwise read all spared jobs before it again. */
-  #resume: { readonly key: string; readonly from: Micros } | null = null;
+  #resume: { readonly state: FinishedState; readonly from: Micros } | null = null;
 
   constructor(session: Session, deleteJobs: (prunable: Prunable) => Promise<DeletedRow[]>) {
     this.#session = session;
@@ -144,32 +146,25 @@ class ExpiredJobs {
 
   /**
    * @param condition further conditions on the job `j`, each beginning with `and`
-   * @returns the number of deleted jobs
    * @throws the error of a rejected row, after deleting other rows, so that it is reported as long as it persists
    */
-  async prune({ finishedBefore, shorter = [], limit }: SharedPrunePolicy, condition: Statement): Promise<number> {
+  async prune(policy: SharedPrunePolicy, condition: Statement, now: Micros): Promise<Pruned> {
     const refusals: unknown[] = [];
-    let deleted = 0;
+    let [jobs, hasMore] = [0, false];
 
-    // The last batch of a backlog goes on from the start, for the jobs that were locked or spared until now.
-    const ranges: Range[] = [...finishedStates.map(state => ({ state, before: finishedBefore[state] })), ...shorter];
-    const resumed = ranges.find(range => keyOf(range) === this.#resume?.key);
-    if (resumed !== undefined) ranges.unshift({ ...resumed, from: this.#resume!.from });
-    this.#resume = null;
+    for (const { state, range, filter } of this.#scans(policy, now)) {
+      if (jobs >= policy.limit) break;
 
-    for (const range of ranges) {
-      const [key, { state, names, from, before }] = [keyOf(range), range];
-      if (before === null || deleted >= limit) {
-        continue;
-      }
-
-      const page = { state, before, limit: limit - deleted, condition: sql`${withNames(names)} ${condition}` };
+      const page = { state, ...range, limit: policy.limit - jobs, condition: sql`${filter ?? sql``} ${condition}` };
+      const key = filter ? range : state;
       try {
-        const rows = await this.#delete({ of: 'state', ...page, from });
-        deleted += rows.length;
-        if (deleted >= limit && refusals.length === 0) {
-          this.#resume = { key, from: rows.reduce((last, row) => Math.max(last, Number(row.finished_at)), 0) };
-        }
+        const before = filter ? await this.#endOfPage(page) : page.before;
+        const rows = await this.#delete({ of: 'state', ...page, before });
+        jobs += rows.length;
+        const isFull = jobs >= policy.limit;
+        range.from = isFull ? rows.reduce((last, row) => Math.max(last, Number(row.finished_at)), 0) : before;
+        hasMore ||= before < page.before;
+        if (isFull && !filter && refusals.length === 0) this.#resume = { state, from: range.from };
         this.#positions.delete(key);
       } catch (error) {
         if (!isRowRejected(error)) {
@@ -183,11 +178,33 @@ class ExpiredJobs {
     if (refusals.length > 0) {
       throw refusals[0];
     }
-    return deleted;
+    return { jobs, ...(hasMore && { hasMore }) };
+  }
+
+  #scans({ finishedBefore, exceptions = [] }: SharedPrunePolicy, now: Micros): Scan[] {
+    const resume = this.#resume;
+    this.#resume = null;
+
+    const scans = finishedStates.flatMap((state): Scan[] => {
+      const [own, before] = [exceptions.filter(each => each.state === state), finishedBefore[state]];
+      if (own.length === 0) return before === null ? [] : [{ state, range: { from: 0, before } }];
+
+      const filter = hasExpired(own, before);
+      return this.#ranges.unread(own, before, now).map(range => ({ state, range, filter }));
+    });
+    // The last batch of a backlog goes on from the start, for the jobs that were locked or spared until now.
+    const resumed = scans.find(({ state, filter }) => state === resume?.state && !filter);
+    return resumed ? [{ ...resumed, range: { ...resumed.range, from: resume!.from } }, ...scans] : scans;
+  }
+
+  async #endOfPage(page: ExpiredPage): Promise<Micros> {
+    const [row] = await this.#session.read(endOfPage(this.#session.tables, { ...page, limit: maxRowsPerScan }));
+    // The page includes that instant, so that it advances however many jobs finished at once.
+    return row === undefined ? page.before : Number(row.finished_at) + 1;
   }
 
   /** Doubles the batch size after a success and halves it after a rejection. Skips a row that is rejected alone. */
-  async #deleteByKey(key: string, page: Page): Promise<void> {
+  async #deleteByKey(key: PruneRange | FinishedState, page: Page): Promise<void> {
     const { read, tables } = this.#session;
     const rows = await read(expiredKeys(tables, page, this.#positions.get(key)));
     let tried = 0;

@@ -5,6 +5,7 @@ import { checkKnown } from '../basics/known-options.ts';
 import type { StoreCapabilities } from '../contracts/job-store.ts';
 import type { Limit } from '../job/limit.ts';
 import { checkedInteger, checkedText } from '../job/option-checks.ts';
+import { checkedRetention } from '../job/retention.ts';
 import { finishedStates, type FinishedState } from '../job/states.ts';
 
 /** The options of an executor. All are optional. */
@@ -43,7 +44,7 @@ export interface ExecutorOptions {
   readonly maintenanceInterval?: Duration;
   /**
    * How long finished jobs are kept; `false` keeps them forever. A job gets the longest retention among the executors
-   * that have handled its definition in the last week.
+   * that have handled its definition in the last week. A definition's `retention` replaces this one, state by state.
    * @default 30 days for succeeded and cancelled jobs, forever for failed and interrupted ones
    */
   readonly retention?: Retention | false;
@@ -231,13 +232,11 @@ export interface Retention {
 /** `Retention` with defaults applied, in milliseconds; null means forever. */
 export type ResolvedRetention = Readonly<Record<FinishedState | 'audit', number | null>>;
 
-const defaults = { succeeded: '30d', cancelled: '30d', failed: false, interrupted: false, audit: '365d' } as const;
 const kinds = [...finishedStates, 'audit'] as const;
-/**
- * The shortest retention. If the database's response is lost, an executor repeats the write of an attempt's outcome,
- * and the job must still exist then.
- */
-const shortestMs = 60_000;
+const defaults = checkedRetention(
+  { succeeded: '30d', cancelled: '30d', failed: false, interrupted: false, audit: '365d' },
+  kinds,
+) as ResolvedRetention;
 
 /**
  * How long a child or batch owner that ended without success keeps the results that its retry would read. Not as long as
@@ -247,19 +246,7 @@ export const resultGraceMs = 30 * 86_400_000;
 
 /** @param retention `false`: everything is kept forever */
 export function resolveRetention(retention: Retention | false = {}): ResolvedRetention {
-  if (retention !== false && (typeof retention !== 'object' || retention === null)) {
-    throw new InvalidOptionError('retention', 'be an object, or `false`', retention);
-  }
-
-  const given: Retention = retention === false ? {} : retention;
-  checkKnown(given, kinds, 'retention.');
-  const kept = kinds.map(kind => {
-    // Defaults replace only undefined, never null, which the user may have intended as "forever".
-    const { [kind]: duration = retention === false ? false : defaults[kind] } = given;
-    return [kind, duration === false ? null : keptMs(duration, `retention.${kind}`)] as const;
-  });
-
-  return Object.freeze(Object.fromEntries(kept) as Record<FinishedState | 'audit', number | null>);
+  return Object.freeze({ ...defaults, ...checkedRetention(retention, kinds) });
 }
 
 /** @throws InvalidOptionError if jobs would be deleted while one of these rate limits counts their attempts */
@@ -271,13 +258,4 @@ export function checkRetentionCovers(retention: ResolvedRetention, limits: reado
     const rule = `be at least the longest \`limit.rate.per\` of the handlers (${longestMs} ms), because a rate limit counts stored attempts`;
     throw new InvalidOptionError(`retention.${state}`, rule, retention[state]);
   }
-}
-
-function keptMs(duration: Duration, option: string): number {
-  const ms = durationMs(duration, option);
-  if (ms < shortestMs) {
-    throw new InvalidOptionError(option, 'be at least one minute, or `false` for no limit', duration);
-  }
-
-  return ms;
 }

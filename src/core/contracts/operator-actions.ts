@@ -228,4 +228,6 @@ export interface PrunePolicy {
 export interface PruneAnswer {
   readonly jobs: number;
   readonly executors: number;
+  /** Set if the store stopped reading before it had looked at all jobs that may have expired. */
+  readonly hasMore?: true;
 }

@@ -11,6 +11,7 @@ import {
   checkedPriority,
 } from '../job/option-checks.ts';
 import { checkedConcurrency, checkedRate, limitOf, type Limit } from '../job/limit.ts';
+import { retentionOf, type RetentionMs } from '../job/retention.ts';
 import { readStored } from '../job/stored-fields.ts';
 
 /**
@@ -27,6 +28,8 @@ export type ExecutorMetadata = {
   readonly queueConcurrency?: Readonly<Record<string, number>>;
   /** Stored even if it is the default, because its absence means a release that didn't store it. */
   readonly retentionMs?: ExecutorSnapshot['retentionMs'];
+  /** `of` has the positions in `definitions` of those with this `retention`, which replaces `retentionMs` by state. */
+  readonly retentions?: ReadonlyArray<RetentionMs & { readonly of: readonly number[] }>;
   /** Each failure job is listed once, however many definitions share it. */
   readonly failureJobs?: readonly StoredFailureJob[];
   /** The same for `onCancel`. */
@@ -67,10 +70,11 @@ export function servedKeys(definitions: readonly DefinitionKey[], converted: rea
 export function definitionsMetadata(
   definitions: readonly DefinitionKey[],
   converted: readonly ServedKey[] = [],
-): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'cancelJobs' | 'limits'> {
+): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'cancelJobs' | 'limits' | 'retentions'> {
   const served = servedKeys(definitions, converted);
   const failureJobs = storedFailureJobs(served, failureJobOptionsOf);
   const cancelJobs = storedFailureJobs(served, cancelJobOptionsOf);
+  const retentions = withPositions(served.map(({ definition }) => retentionOf(definition)));
   const limits = served.flatMap(({ definition }, of) => {
     const limit = limitOf(definition);
     return limit === undefined ? [] : [{ ...limit, of }];
@@ -85,16 +89,22 @@ export function definitionsMetadata(
     ...(failureJobs.length > 0 && { failureJobs }),
     ...(cancelJobs.length > 0 && { cancelJobs }),
     ...(limits.length > 0 && { limits }),
+    ...(retentions.length > 0 && { retentions }),
   };
 }
 
 function storedFailureJobs(served: readonly ServedKey[], optionsOf: typeof failureJobOptionsOf): StoredFailureJob[] {
-  const byText = new Map<string, StoredFailureJob>();
-  served.forEach((each, position) => {
-    const options = failureJobFor(each.definition, each, optionsOf(each.definition));
+  const declared = served.map(each => failureJobFor(each.definition, each, optionsOf(each.definition)));
+  return withPositions(declared.map(options => options && withoutOmitted(options)));
+}
+
+/** Each distinct value once, with the positions at which it occurs. */
+function withPositions<T extends object>(declared: ReadonlyArray<T | undefined>): Array<T & { of: number[] }> {
+  const byText = new Map<string, T & { of: number[] }>();
+  declared.forEach((options, position) => {
     if (options !== undefined) {
       const text = JSON.stringify(options);
-      byText.set(text, { ...withoutOmitted(options), of: [...(byText.get(text)?.of ?? []), position] });
+      byText.set(text, { ...options, of: [...(byText.get(text)?.of ?? []), position] });
     }
   });
 

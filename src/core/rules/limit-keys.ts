@@ -39,9 +39,9 @@ export interface SparedJobs {
 }
 
 /** False if the policy deletes no job that a limit could need, as with the default retention. */
-export function mayNeedSparing({ finishedBefore, shorter = [] }: SharedPrunePolicy, now: Micros): boolean {
+export function mayNeedSparing({ finishedBefore, exceptions = [] }: SharedPrunePolicy, now: Micros): boolean {
   const isRecent = (before: Micros | null) => before !== null && before > now - microsOfMs(maxPeriodMs);
-  return shorter.length > 0 || finishedBefore.interrupted !== null || Object.values(finishedBefore).some(isRecent);
+  return exceptions.length > 0 || finishedBefore.interrupted !== null || Object.values(finishedBefore).some(isRecent);
 }
 
 /**

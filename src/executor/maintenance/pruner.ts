@@ -7,15 +7,13 @@ import { finishedStates, type FinishedState } from '../../core/job/states.ts';
 import { PruneBatches } from '../../core/loops/prune-batches.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import type { ExecutorMetadata } from '../../core/rules/executor-metadata.ts';
-import { sharedRetention } from './shared-retention.ts';
+import { sharedRetention, type RetentionMetadata } from './shared-retention.ts';
 import type { ClockCheck, TrustedTime } from './clock-check.ts';
 import type { TaskProgress } from './maintenance.ts';
 
 /** After this many rows, pruning yields to the other maintenance tasks. */
 const maxRowsPerRun = 20_000;
 const pauseMs = 600_000;
-/** A full scan finds the jobs that were locked or still needed when their shorter retention ended. */
-const fullScanEveryMs = 86_400_000;
 /**
  * Rows of stopped executors, and of those whose lease expired, are kept so that operators can inspect the last few
  * days, and so that their retention outlasts a deployment or a weekend.
@@ -25,6 +23,7 @@ const executorsKeptMs = 7 * 86_400_000;
 interface PrunerParts {
   readonly store: Pick<Store, 'prune' | 'distinctExecutors'>;
   readonly retention: ResolvedRetention;
+  readonly handlers?: { readonly metadata: RetentionMetadata };
   readonly clock: Clock;
   readonly logger: Logger;
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;
@@ -35,9 +34,6 @@ export class Pruner {
   readonly #parts: PrunerParts;
   readonly #batches = new PruneBatches();
   #pausedUntil: Micros = 0;
-  /** How far each shorter retention has been applied. No index has the name, so a scan passes all jobs that stay longer. */
-  #scanned = new Map<string, Micros>();
-  #fullScanAt: Micros = 0;
 
   constructor(parts: PrunerParts) {
     this.#parts = parts;
@@ -56,9 +52,6 @@ export class Pruner {
 
     const policy = await this.#policyAt(time.at);
     const { jobs, executors, isDone } = await this.#prune(mayContinue, policy);
-    if (isDone) {
-      this.#scanned = new Map(policy.shorter.map(range => [rangeKey(range), range.before]));
-    }
     if (isDone && time.isNow) {
       this.#pausedUntil = time.at + microsOfMs(pauseMs);
     }
@@ -70,18 +63,11 @@ export class Pruner {
   }
 
   async #policyAt(now: Micros): Promise<Required<Omit<SharedPrunePolicy, 'limit'>>> {
-    if (Math.abs(now - this.#fullScanAt) >= microsOfMs(fullScanEveryMs)) {
-      this.#fullScanAt = now;
-      this.#scanned.clear();
-    }
-
-    const { longest, shorter, keptExecutors } = await readRetention(this.#parts, now);
+    const { longest, exceptions, keptExecutors } = await readRetention(this.#parts, now);
     const cutoffs = finishedStates.map(state => [state, cutoffOf(longest[state], now)] as const);
     return {
       finishedBefore: Object.fromEntries(cutoffs) as Record<FinishedState, Micros | null>,
-      shorter: shorter.map(({ state, names, ms }) => {
-        return { state, names, from: this.#scanned.get(rangeKey({ state, names })), before: cutoffOf(ms, now)! };
-      }),
+      exceptions: exceptions.map(({ ms, ...exception }) => ({ ...exception, before: cutoffOf(ms, now) })),
       executorsBefore: now - microsOfMs(executorsKeptMs),
       keptExecutors,
     };
@@ -91,11 +77,11 @@ export class Pruner {
     const { store } = this.#parts;
     const total = { jobs: 0, executors: 0, isDone: false };
     const prune = async (limit: number) => {
-      const { jobs, executors } = await store.prune({ ...policy, limit });
+      const { jobs, executors, hasMore } = await store.prune({ ...policy, limit });
       total.jobs += jobs;
       total.executors += executors;
 
-      return Math.max(jobs, executors);
+      return hasMore ? limit : Math.max(jobs, executors);
     };
 
     while (total.jobs + total.executors < maxRowsPerRun && mayContinue()) {
@@ -110,23 +96,23 @@ export class Pruner {
   }
 }
 
-async function readRetention({ store, retention }: Pick<PrunerParts, 'store' | 'retention'>, now: Micros) {
-  return sharedRetention(retention, await store.distinctExecutors(now - microsOfMs(executorsKeptMs)));
+async function readRetention({ store, retention, handlers }: Omit<PrunerParts, 'clock' | 'logger'>, now: Micros) {
+  const own = { definitions: [], ...handlers?.metadata, retentionMs: retention };
+  return sharedRetention(own, await store.distinctExecutors(now - microsOfMs(executorsKeptMs)));
 }
 
 function cutoffOf(keptMs: number, now: Micros): Micros | null {
   return keptMs === Infinity ? null : now - microsOfMs(keptMs);
 }
 
-function rangeKey({ state, names }: { readonly state: FinishedState; readonly names: readonly string[] }): string {
-  return JSON.stringify([state, names]);
-}
-
 const statisticsKeptMs = 7 * 86_400_000;
 
 export interface AuxiliaryPrunerParts {
   readonly store: Store;
-  readonly handlers: { readonly metadata: Pick<ExecutorMetadata, 'limits'>; readonly hasSteps: boolean };
+  readonly handlers: {
+    readonly metadata: Pick<ExecutorMetadata, 'definitions' | 'limits'>;
+    readonly hasSteps: boolean;
+  };
   readonly idempotency: Pick<IdempotencyStore, 'pruneKeys'>;
   readonly retention: ResolvedRetention;
   readonly clockCheck: Pick<ClockCheck, 'trustedTime'>;

@@ -21,12 +21,16 @@ import { wakeOwnersOf } from './continuations.ts';
  * @returns how many were deleted
  */
 export function pruneJobs(database: MemoryDatabase, policy: SharedPrunePolicy, now: Micros): number {
-  const { finishedBefore, shorter = [], limit } = policy;
-  const cutoffOf = (job: StoredJob, state: FinishedState) =>
-    shorter.find(each => each.state === state && each.names.includes(job.name))?.before ?? finishedBefore[state];
+  const { finishedBefore, exceptions = [], limit } = policy;
+  const hasExpired = ({ name, finishedAt }: StoredJob, state: FinishedState) => {
+    const own = exceptions.filter(each => each.state === state && each.names.includes(name));
+    return own.length === 0
+      ? isOver(finishedAt, finishedBefore[state])
+      : own.some(({ from = 0, before }) => finishedAt! >= from && isOver(finishedAt, before));
+  };
   const spared = sparedIn(database, now);
   const kept = finishedStates
-    .flatMap(state => database.jobs.inState(state).filter(job => isOver(job.finishedAt, cutoffOf(job, state))))
+    .flatMap(state => database.jobs.inState(state).filter(job => hasExpired(job, state)))
     .filter(job => database.ownersOf(job).every(({ state }) => isFinished(state)))
     .filter(job => job.result === undefined || !hasReader(database, job, now))
     .filter(job => !isSpared(job, spared))

@@ -310,8 +310,8 @@ export const workload: Readonly<Record<string, (application: Application) => Pro
     await stores.jobs.prune({ finishedBefore, executorsBefore: 0, limit: 10 });
     const never = { succeeded: null, failed: null, cancelled: null, interrupted: null };
     const names = [...Array.from({ length: 300 }, (_, n) => `definition-${n}`), aSubmission().name];
-    const shorter = [{ state: 'succeeded', names, from: 1, before: now }] as const;
-    await stores.jobs.prune({ finishedBefore: never, shorter, executorsBefore: 0, limit: 10 });
+    const exceptions = [{ state: 'succeeded', names, from: 1, before: now }] as const;
+    await stores.jobs.prune({ finishedBefore: never, exceptions, executorsBefore: 0, limit: 10 });
     await stores.jobs.pruneAudit!(now, 10);
     await stores.idempotency.pruneKeys(10);
     await session.write(deleteFinishedMessages(session.tables, now, 10));
