@@ -5,6 +5,7 @@ import type { Signal, StepStore } from '../core/contracts/step-store.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import { cancelJobIdIn, cancelRows, isCancelRow } from '../core/job/cancel-job.ts';
+import { formerNamesOf } from '../core/job/conversions.ts';
 import { checkDefinition, type AnyDefinition } from '../core/job/definition.ts';
 import { schemaOf, type ResultOption } from '../core/job/result.ts';
 import { brokenRule, prepareValue } from '../core/job/stored-value.ts';
@@ -46,7 +47,7 @@ export interface StepControl {
   /**
    * Sends a job a signal, which its handler receives from `job.waitForSignal()`. A job accepts each name once, at any
    * time after it was enqueued. Repeating the call is safe, and returns `already_sent`. The job must have the definition's
-   * name. If its version differs and its own schema rejects the value, it waits with `workflow_unknown`.
+   * name, or one in its `from`. If its version differs and its own schema rejects the value, it waits with `workflow_unknown`.
    *
    * A name in `repeatedSignals` takes no suffix, and can be sent any number of times. Repeating such a call delivers its
    * value again.
@@ -239,6 +240,7 @@ export function checkedSignal(
 
   return {
     definition: definition.name,
+    formerNames: formerNamesOf(definition),
     checkedBy: definition.version,
     isRepeated: isRepeatedSignal(definition, name),
     name,

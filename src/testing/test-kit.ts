@@ -6,6 +6,7 @@ import { durationMs, type Duration } from '../core/basics/duration.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { testBench, type StagedText, type TestBench } from '../core/contracts/test-bench.ts';
+import { isReadBy, parseStored } from '../core/job/conversions.ts';
 import { checkDefinition, type AnyDefinition, type Payload } from '../core/job/definition.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { DrainResult } from './drain-result.ts';
@@ -86,7 +87,7 @@ export function testJobs<Em>(jobs: { readonly [testBench]: TestBench<Em> }): Tes
       if (definition !== undefined) {
         checkDefinition(definition);
       }
-      const found = await bench.staged(em, definition ?? null);
+      const found = (await bench.staged(em)).filter(({ job }) => !definition || isReadBy(definition, job));
       return found.map(job => stagedJob(job, definition)) as never;
     },
     drain: (options: DrainOptions<Em>) => {
@@ -149,7 +150,7 @@ export interface StagedJob<P> extends JobSnapshot {
 
 /** @throws PayloadInvalidError when a stored payload doesn't fit the definition's schema */
 function stagedJob({ job, payload }: StagedText, definition: AnyDefinition | undefined): StagedJob<unknown> {
-  const parsed: unknown = definition === undefined ? parseJson(payload) : definition.parse(payload);
+  const parsed: unknown = definition === undefined ? parseJson(payload) : parseStored(definition, { ...job, payload });
 
   return Object.freeze({ ...job, payload: parsed, payloadText: payload });
 }

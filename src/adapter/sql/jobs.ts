@@ -183,17 +183,13 @@ export function readAttempts(t: Tables, scopeHash: string, id: string) {
 }
 
 /**
- * All jobs, or those of one definition, each with its payload or the one that an operator replaced it with. Only
+ * All jobs, each with its payload or the one that an operator replaced it with. Only
  * `staged()` of `mikro-orm-jobs/testing` runs this, so no index supports it.
  */
-export function stagedJobs(t: Tables, definition: { readonly name: string; readonly version: string } | null) {
-  const ofDefinition =
-    definition === null ? sql`` : sql`where name = ${definition.name} and version = ${definition.version}`;
-
+export function stagedJobs(t: Tables) {
   return sql<SnapshotRow & { payload: string }>`
     select ${snapshotColumns()}, coalesce(payload_override, payload) as payload
     from ${t.job}
-    ${ofDefinition}
     order by created_at, scope_hash, id
   `;
 }

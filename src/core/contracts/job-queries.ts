@@ -101,8 +101,12 @@ export interface ExecutorSnapshot {
   /** When its lease expires; null without a lease. */
   readonly leaseUntil: Date | null;
   readonly startedAt: Date;
-  /** The definitions that it handles; null if it didn't register them. */
-  readonly definitions: ReadonlyArray<{ readonly name: string; readonly version: string }> | null;
+  /** The definitions that it handles, some through another's `from` (`isConverted`); null if it didn't register them. */
+  readonly definitions: ReadonlyArray<{
+    readonly name: string;
+    readonly version: string;
+    readonly isConverted?: true;
+  }> | null;
   /** The queues from which it takes jobs; null for all. */
   readonly queues: readonly string[] | null;
   readonly concurrency: number | null;

@@ -42,7 +42,7 @@ export interface StepStore {
 
   /**
    * Stores a signal, and makes the job due if it waits for it. Concurrent senders may together exceed a limit.
-   * `not_found` also if the job has another name than `signal.definition`.
+   * `not_found` also if the job has none of the signal's names.
    */
   signal(key: JobKey, signal: Signal): Promise<SignalOutcome>;
 
@@ -64,6 +64,8 @@ export function isStillStored(committed: Checkpoint, row: Checkpoint | undefined
 export interface Signal {
   /** The name of the job's definition. */
   readonly definition: string;
+  /** The names in that definition's `from`, which the job may have instead. */
+  readonly formerNames?: readonly string[];
   readonly name: string;
   /** A JSON string. */
   readonly value: string;

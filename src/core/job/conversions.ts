@@ -171,12 +171,12 @@ export function asCurrent<Job extends StoredPayload & { readonly failure?: { rea
  *
  * @throws PayloadInvalidError if the conversion throws, or returns what can't be a payload
  */
-export function currentPayload(definition: object, stored: StoredPayload): string {
+export function currentPayload(definition: object, stored: StoredPayload, maxBytes = maxPayloadBytes): string {
   const convert = conversionFor(definition, stored)?.convert;
   if (convert === undefined) return stored.payload;
 
   try {
-    return jsonText(convert(parseJson(stored.payload)), { maxBytes: maxPayloadBytes, hasSchema: true }).text;
+    return jsonText(convert(parseJson(stored.payload)), { maxBytes, hasSchema: true }).text;
   } catch (error) {
     const message = `The conversion from "${stored.name}" version "${stored.version}" failed.`;
     throw new PayloadInvalidError(message, { cause: error });

@@ -2,11 +2,13 @@ import {
   defineJob,
   InvalidOptionError,
   InvalidSubmissionError,
+  PayloadInvalidError,
   type JobDetails,
   type RepairOptions,
   type Submission,
 } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
+import { currentPayload } from '../../core/job/conversions.ts';
 import { definitionOf, jobKeyFromUrl, type Context } from '../pages/page.ts';
 import { compacted } from '../../admin/operator/redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
@@ -100,7 +102,10 @@ function editedSubmission({ options }: Context, text: string, job: JobDetails): 
     throw new BadRequestError('The payload can’t be validated without the job’s definition.');
   }
   // A repaired job keeps its subject, so the new payload need not give a valid one.
-  return definition.createFromJson(payload, { id: job.id, scope: job.scope, subject: null });
+  const given = { id: job.id, scope: job.scope, subject: null };
+  // The page shows the stored payload, so that of a converted job keeps its older shape.
+  const older = { name: job.name, version: job.version, payload };
+  return { ...definition.createFromJson(currentPayload(definition, older), given), ...older };
 }
 
 /** Normalizes line endings to LF. Browsers submit every line ending as CRLF. */
@@ -123,7 +128,7 @@ function toFieldError(error: unknown, { options }: Context, job: JobDetails): Fi
   const { hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
   const redactText = (text: string) => withoutSecrets(text, options, hidden.values());
 
-  if (error instanceof BadRequestError) {
+  if (error instanceof BadRequestError || error instanceof PayloadInvalidError) {
     return { field: 'payload', error: redactText(error.message) };
   }
   if (error instanceof InvalidSubmissionError || error instanceof InvalidOptionError) {
