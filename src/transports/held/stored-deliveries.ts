@@ -50,6 +50,14 @@ export class StoredDeliveries<Delivery> {
     }
   }
 
+  /** The message that its replay would deliver in its key's order. One that gets its first key now may have been overtaken. */
+  inOrder(stored: StoredMessage): Message | undefined {
+    const reading = this.#read(stored) ?? { is: 'message', envelope: stored };
+    if (reading.is !== 'message' || (stored.key === null && reading.envelope.key !== null)) return undefined;
+
+    return reading.envelope.message;
+  }
+
   /** Never rejects. */
   attempt(stored: StoredMessage): Promise<TryResult> {
     return this.#attempt(stored).catch(tryResultFor);

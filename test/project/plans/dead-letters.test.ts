@@ -131,6 +131,30 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
     timeoutMs,
   );
 
+  test.each(['never', 'freshly'])(
+    `analyzed %s: the search for accepted letters reads ${large} of them page by page, and then none`,
+    async when => {
+      await withDeadLetters(database, large, 0, async (orm, jobs) => {
+        await orm.em.execute(`update durable_inbox_message set last_error = 'MessageNotAcceptedError: No handler'`);
+        if (when === 'freshly') await database.analyze(orm);
+        const costly: string[] = [];
+        await database.measure(orm, ({ statement, cost, rows = cost, plan }) => {
+          if (rows > 1000) costly.push(`${rows} in ${plan} ${statement.slice(0, 400)}`);
+        });
+
+        const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
+        const store = inbox.deadLettersOf('billing', { addresses: ['billing'] });
+        const { next } = await store.replayUnaccepted({ since: 0, after: null }, () => false, 5);
+        const { found } = await store.replayUnaccepted({ since: 0, after: next }, () => true, 5);
+        const idle = await store.replayUnaccepted({ since: store.now(), after: null }, () => true, 5);
+
+        // All of them gave up their key.
+        expect([next?.id, found, idle.next, costly]).toEqual([`dead-${large - 199}`, [], null, []]);
+      });
+    },
+    timeoutMs,
+  );
+
   describe.each([
     ['600 keys', 'ordering_key'],
     ['one key', `'order:1'`],
