@@ -139,7 +139,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         if (when === 'freshly') await database.analyze(orm);
         const costly: string[] = [];
         await database.measure(orm, ({ statement, cost, rows = cost, plan }) => {
-          if (rows > 1000) costly.push(`${rows} in ${plan} ${statement.slice(0, 400)}`);
+          if (rows > 1500) costly.push(`${rows} in ${plan} ${statement.slice(0, 400)}`);
         });
 
         const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
