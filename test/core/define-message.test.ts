@@ -26,6 +26,7 @@ test.each<[string, object, string]>([
   ['subscribers', { subscribers: [undefined] }, 'circular import'],
   ['subscribers', { subscribers: [placed] }, 'job or workflow'],
   ['subscribers', { subscribers: [mail, defineJob()({ name: 'mail', version: '2' })] }, 'only once'],
+  ['subscribers', { subscribers: [mail, defineJob()({ name: 'send', from: { mail: {} } })] }, 'only once'],
   ['subscriber', { subscriber: [mail] }, '`subscribers`'],
 ])('defineMessage() refuses an invalid `%s` (%#)', (option, options, text) => {
   expect(() => untyped(options)).toThrow(error({ code: 'INVALID_OPTION', option }, text));

@@ -13,7 +13,7 @@ import {
 import { definedKeyOf, mayShareMessages } from '../../src/unit-of-work/message-handlers.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useApplication } from './application.ts';
-import { aMessage, Payment, receiptOf, type Em } from './world.ts';
+import { aMessage, outboxOf, Payment, receiptOf, type Em } from './world.ts';
 
 const narrow = defineMessage({ name: 'paid', schema: z.object({ cents: z.number().max(5) }), key: null });
 const wide = defineMessage({ name: 'paid', schema: z.object({ cents: z.number() }), key: null });
@@ -154,6 +154,17 @@ forEachDriver(driver => {
       await outcomes(charged({ version: '4' }), routeMessages([onCurrent], { otherwise: () => {} }));
 
       expect((await receiptOf(app, 'm')).lastError).toMatch(/'charged@4'.*only version '3'/);
+    });
+
+    test('adds nothing for an id that the older release has added with the same payload', async () => {
+      const add = (message: Message) => jobs.unitOfWork.execute(async unit => unit.outbox.add(message));
+      await add(wide.create({ cents: 7 }, { id: 'm' }));
+      await add(current.create({ cents: '7', order: 'a' }, { id: 'm' }));
+
+      await expect(add(current.create({ order: 'a', cents: '8' }, { id: 'm' }))).rejects.toMatchObject({
+        code: 'MESSAGE_CONTRACT',
+      });
+      expect(await outboxOf(app, 'm')).toMatchObject({ version: '1' });
     });
 
     test('gives one batch all versions and names', async () => {

@@ -3,6 +3,7 @@ import { compareTexts } from '../../core/basics/text.ts';
 import { soonest, type Micros } from '../../core/basics/clock.ts';
 import {
   checkDocumentSize,
+  contentOf,
   MessageContractError,
   MessageRefusedError,
   outboxDifferences,
@@ -12,6 +13,7 @@ import type { SqlDialect } from '../sql/dialect.ts';
 import {
   deleteOutboxMessages,
   insertOutboxMessages,
+  readMessage,
   readOutboxMessages,
   type MessageIdRow,
   type NewMessage,
@@ -197,7 +199,15 @@ async function withoutStored({ tables, write }: Sending, messages: readonly NewM
   const ids = messages.map(({ id }) => id);
   const rows = await write(readOutboxMessages(tables, ids, lock));
   const stored = new Map(rows.map(row => [row.id, row]));
-  messages.forEach(message => stored.has(message.id) && assertSameMessage(stored.get(message.id)!, message));
+  for (const message of messages) {
+    const row = stored.get(message.id);
+    if (row === undefined) continue;
+
+    const isConverted = message.isConversionOf && (row.name !== message.name || row.version !== message.version);
+    const [earlier] = isConverted ? await write(readMessage(tables, row.id)) : [];
+    const isSame = earlier && message.isConversionOf!({ ...row, content: contentOf(earlier.document) ?? '' });
+    assertSameMessage(isSame ? { ...message, destination: row.destination } : row, message);
+  }
 
   return messages.filter(({ id }) => !stored.has(id));
 }

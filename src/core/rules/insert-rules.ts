@@ -1,9 +1,7 @@
-import { isDeepStrictEqual } from 'node:util';
 import { InvalidSubmissionError, JobIdentityConflictError, type IdentityDifference } from '../basics/errors.ts';
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
-import { parseJson } from '../input/parse-json.ts';
-import { conversionFor, currentPayload } from '../job/conversions.ts';
+import { convertsTo } from '../job/converts-to.ts';
 import { expiryOf, isTooLate, type Expiry } from '../job/expiry.ts';
 import { orderedKeyOf, type LimitKeys } from '../job/limit.ts';
 import type { Matched } from '../job/snapshot.ts';
@@ -28,19 +26,9 @@ export function differencesBetween(stored: RequestFields, submitted: RequestFiel
       ? []
       : [{ field: 'notBefore' as const, stored: stored.notBefore, submitted: submitted.notBefore }];
 
-  return plain.length > 0 && convertsTo(stored, submitted) ? notBefore : [...plain, ...payload, ...notBefore];
-}
-
-/** The order of fields is ignored, because a conversion rarely builds them in the caller's order. */
-function convertsTo(stored: RequestFields, submitted: RequestFields): boolean {
-  if (conversionFor(submitted, stored) === undefined) return false;
-
-  try {
-    return isDeepStrictEqual(parseJson(currentPayload(submitted, stored)), parseJson(submitted.payload));
-  } catch {
-    // A payload that can't be converted is another request, which the caller learns from the conflict.
-    return false;
-  }
+  return plain.length > 0 && convertsTo(submitted, stored, submitted.payload)
+    ? notBefore
+    : [...plain, ...payload, ...notBefore];
 }
 
 /** @throws JobIdentityConflictError */
