@@ -137,7 +137,7 @@ export function warnOfExit(logger: Logger, executorId: string, attempts: Readonl
   logger.warn(
     { event: 'exit_before_stop', executorId, running: attempts.size, jobs },
     'the process is exiting while jobs are running, so they will be recovered as after a crash. Await ' +
-      '`executor.stop()` before the exit. If a framework such as Next.js exits on a signal, pass ' +
-      '`{ deferListeners: true }` as the second argument of `stopOnSignals()`',
+      '`jobs.stop()` before the exit. If a framework such as Next.js exits on a signal, pass ' +
+      '`{ deferListeners: true }` as the second argument of `jobs.stopOnSignals()`',
   );
 }

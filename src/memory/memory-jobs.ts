@@ -10,6 +10,9 @@ import { adminOf, type Admin } from '../admin/admin.ts';
 import { checkedClock, SettableClock, systemClock, type Clock } from '../core/basics/clock.ts';
 import { controlOf, type Control } from '../admin/control.ts';
 import { deadLettersOf, type DeadLetters } from '../admin/dead-letters.ts';
+import { callingAttempt } from '../core/job/calling-attempt.ts';
+import { RunningParts } from '../core/loops/running-parts.ts';
+import type { StopOnSignalsOptions } from '../core/loops/stop-on-signals.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
 import { emitStaged, EventStream, resolvedEmitter } from '../core/events/event-stream.ts';
 import type { JobsEvents } from '../core/events/events.ts';
@@ -107,6 +110,7 @@ export class MemoryJobs extends WithoutScope {
   readonly #withStores: WithStores;
   readonly #jobs: MemoryAdminStore;
   readonly #tracing: Tracing;
+  readonly #running: RunningParts;
   readonly #executorHost: RunningHost<undefined>;
 
   /** @throws InvalidOptionError */
@@ -124,7 +128,8 @@ export class MemoryJobs extends WithoutScope {
     database.onResolved = resolvedEmitter(events);
 
     this.#accepted = acceptedBy(clock, logger);
-    this[jobPoll] = new JobPoll(polledJobsIn(database), logger);
+    this.#running = new RunningParts(logger);
+    this[jobPoll] = new JobPoll(polledJobsIn(database), this.#running, logger);
     this[testBench] = new MemoryTestBench(database, stores, environment, { clock, logger, stage });
     this.store = jobs;
     this.#jobs = jobs;
@@ -145,6 +150,7 @@ export class MemoryJobs extends WithoutScope {
       logger,
       events,
       random: Math.random,
+      runningParts: this.#running,
     };
   }
 
@@ -234,6 +240,18 @@ export class MemoryJobs extends WithoutScope {
   executor(options: MemoryExecutorOptions): Executor<undefined> {
     const { handlers, middleware, lease = false, ...others } = checkKnown(options, knownOfExecutor);
     return new Executor(this.#executorHost, handlers, { ...others, lease }, middleware);
+  }
+
+  /** Stops all executors, watches and waits of this instance, like `Jobs.stop()`. */
+  async stop(): Promise<void> {
+    const isAwaitedByStop = callingAttempt.get()?.hasEnded === false || handlerTransaction.get()?.isOpen;
+    const stopped = this.#running.stop();
+    if (!isAwaitedByStop) await stopped;
+  }
+
+  /** Calls `stop()` at SIGTERM and SIGINT, or at `signals`, and then exits, like `Jobs.stopOnSignals()`. */
+  stopOnSignals(signals?: readonly NodeJS.Signals[], options?: StopOnSignalsOptions): () => void {
+    return this.#running.stopOnSignals(signals, options);
   }
 }
 

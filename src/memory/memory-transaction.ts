@@ -26,6 +26,10 @@ export class MemoryTransaction {
   #writes: Array<Write & { depth: number }> = [];
   #state: 'open' | 'committed' | 'rolledBack' = 'open';
 
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
   /** Commits if `work` resolves, and rolls back if it rejects. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     try {

@@ -2,7 +2,9 @@ import { errorText, withCauses } from '../core/basics/error-text.ts';
 import { isJobsError } from '../core/basics/errors.ts';
 import type { Logger } from '../core/basics/logger.ts';
 import { firstLineOf } from '../core/basics/text.ts';
+import type { Part } from '../core/loops/running-parts.ts';
 import { settlesWithin, sleep } from '../core/loops/waiting.ts';
+import { Executor } from '../executor/executor.ts';
 
 /** An executor (worker), outbox relay or message consumer. Its start may fail while its database or broker is down. */
 export interface Startable {
@@ -20,7 +22,8 @@ const retryDelayMs = 5000;
 const abandonedStartMs = 500;
 
 /** Retries a service's start until it succeeds, so that an application can start before its database. */
-export class RetryingStart implements Startable {
+export class RetryingStart implements Startable, Part {
+  readonly isExecutor: boolean;
   readonly #name: string;
   readonly #startable: Startable;
   readonly #logger: Logger;
@@ -30,6 +33,7 @@ export class RetryingStart implements Startable {
 
   /** @param name the service's name in log messages, such as `an executor` */
   constructor(name: string, startable: Startable, logger: Logger, reportProblem: ReportProblem) {
+    this.isExecutor = startable instanceof Executor;
     this.#name = name;
     this.#startable = startable;
     this.#logger = logger;
@@ -84,7 +88,7 @@ export class RetryingStart implements Startable {
       if (stopping.aborted) return;
     }
 
-    if (loggedReason !== null) {
+    if (loggedReason !== null && !stopping.aborted) {
       this.#logger.info({ event: 'start_recovered' }, `${this.#name} has started`);
     }
   }

@@ -9,6 +9,7 @@ import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.t
 import { checkedInteger } from '../core/job/option-checks.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from '../core/job/retry-policy.ts';
 import type { CloseWatchParts } from '../core/loops/close-watch.ts';
+import type { RunningParts } from '../core/loops/running-parts.ts';
 import type { Transport } from '../core/messages/transport.ts';
 import type { JobsTelemetry } from '../core/telemetry/telemetry.ts';
 
@@ -109,6 +110,7 @@ export interface RelayHost {
    */
   readonly refuseTransaction: () => void;
   readonly beforeClose: CloseWatchParts['beforeClose'];
+  readonly runningParts: RunningParts;
   /** The default `pollInterval`, if the database has its own. */
   readonly pollIntervalMs?: number | undefined;
   readonly clock: Clock;

@@ -1,5 +1,4 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
-import { constants } from 'node:os';
 import { settlesWithin } from '../../src/core/loops/waiting.ts';
 import { jobEntities, Jobs, PermanentError, SnoozeError } from '../../src/index.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -117,15 +116,6 @@ for (const broker of topicServers) {
         expect(logOf(child)).toEqual([]);
       });
 
-      test("the consumer keeps running if the application's own listener gets the signal", async () => {
-        const child = await startService(['listen']);
-        child.process.kill('SIGTERM');
-        await child.line('executor stopped');
-        await send(['later'], null);
-
-        await child.line(`running ${idOf('later')}`);
-      });
-
       test.each([
         ["the application's listener exits at once", 'exit', 0],
         ['they hang for 25 s', 'hang', 143],
@@ -138,105 +128,20 @@ for (const broker of topicServers) {
         ]);
       });
 
-      test("the manual's listener lets the callbacks of a process that only consumes commit", async () => {
-        const child = await startService([], 'consuming-only');
-        await child.line('listening');
-        child.process.kill('SIGINT');
-
-        expect(await child.kill('SIGTERM')).toEqual({ code: 0, signal: null });
-        expect(await namesIn('processed')).toEqual(names);
-      });
-
-      async function startService(modes: readonly string[], program = 'stopping-consumer') {
+      async function startService(modes: readonly string[]) {
         await send(names, null);
-        const child = spawnNode(`test/brokers/programs/${program}.ts`, [dbNameOf(orm), server.url, queue, ...modes]);
+        const child = spawnNode('test/brokers/programs/stopping-consumer.ts', [
+          dbNameOf(orm),
+          server.url,
+          queue,
+          ...modes,
+        ]);
         cleanups.push(() => child.kill());
         for (const name of names) await child.line(`running ${idOf(name)}`);
 
         return child;
       }
     });
-
-    // These rules don't depend on the broker, so one is enough.
-    if (broker.title === 'NATS') {
-      describe('with a deferred listener', () => {
-        test.each([
-          ['SIGHUP', 'executor'],
-          ['SIGUSR2', 'relay'],
-        ] as const)('a process that survives %s keeps its consumer when its %s stops', async (signal, stopped) => {
-          const child = await signalService(signal, 'survive', stopped);
-          await child.line('a minute later');
-          await send(['later'], null);
-
-          await child.line('running later');
-          expect(logOf(child)).toEqual([]);
-        });
-
-        test('a process that survives SIGTERM logs once that its consumer has stopped', async () => {
-          const child = await signalService('SIGTERM', 'survive');
-          await child.line('a minute later');
-
-          expect(logOf(child)).toEqual([{ event: 'consumer_stopped_by_signal', queue }]);
-        });
-
-        test.each([
-          ['the listener stops the consumer itself', 'stop'],
-          ['the listener only closes the ORM, and the process ends by itself', 'close'],
-        ])('the consumer logs nothing at SIGTERM if %s', async (_, listener) => {
-          const child = await signalService('SIGTERM', listener);
-
-          expect(await child.exited).toEqual({ code: 0, signal: null });
-          expect(logOf(child)).toEqual([]);
-        });
-
-        test.each([
-          ['exits at SIGINT', 'SIGINT', 'exit', 0],
-          ['exits at SIGQUIT', 'SIGQUIT', 'exit', 0],
-          ['raises SIGUSR2 again, as for nodemon', 'SIGUSR2', 'raise', 128 + constants.signals.SIGUSR2],
-          ['exits 9 s after a shutdown of a minute', 'SIGTERM', 'exit slowly', 0],
-          ['stops the consumer at SIGHUP', 'SIGHUP', 'stop', 0],
-        ] as const)('a running callback commits if the listener %s', async (_, signal, listener, code) => {
-          await send(['slow'], null);
-          const child = await signalService(signal, listener, 'executor', 'running slow');
-
-          expect(await child.exited).toEqual({ code, signal: null });
-          expect(await namesIn('processed')).toEqual(['slow']);
-          expect(logOf(child)).toEqual([]);
-        });
-
-        test('a process ends by itself if its listener for SIGHUP only closes the ORM', async () => {
-          await send(['slow'], null);
-          const child = await signalService('SIGHUP', 'close', 'executor', 'running slow');
-
-          expect(await child.exited).toEqual({ code: 0, signal: null });
-          expect(await namesIn('processed')).toEqual(['slow']);
-          expect(logOf(child)).toEqual([{ event: 'closed_before_stop', queue }]);
-        });
-
-        test('the log names a callback that an exit at SIGHUP cuts off', async () => {
-          await send(['slow'], null);
-          const child = await signalService('SIGHUP', 'exit', 'executor', 'running slow');
-          await child.exited;
-
-          expect(logOf(child)).toEqual([{ event: 'stop_incomplete', queue, messageIds: [idOf('slow')] }]);
-        });
-
-        async function signalService(
-          signal: NodeJS.Signals,
-          listener: string,
-          stopped = 'executor',
-          ready = 'started',
-        ) {
-          const args = [dbNameOf(orm), server.url, queue, signal, listener, stopped];
-          const child = spawnNode('test/brokers/programs/deferred-listener.ts', args);
-          cleanups.push(() => child.kill());
-          await Promise.all([child.line('started'), child.line(ready)]);
-          child.process.kill(signal);
-
-          return child;
-        }
-      });
-    }
 
     test('a process whose broker is silent exits by itself once its relay and consumer have stopped', async () => {
       const proxy = await LoadBalancer.start([server.url]);

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import { defineJob } from '../../src/core/job/define-job.ts';
 import { stopOnSignals, type awaitOnSignals } from '../../src/core/loops/stop-on-signals.ts';
 import { nextTurn } from '../../src/core/loops/waiting.ts';
+import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { spawnNode, type Child } from '../support/child.ts';
 import { dbNameOf, forEachDriver } from '../support/orm.ts';
 import { Log } from './support/log.ts';
@@ -178,11 +179,11 @@ forEachDriver(driver => {
 });
 
 describe('stopOnSignals', () => {
-  test('listens only when called, once per signal for all executors, until the last one unsubscribes', async () => {
+  test('listens only when called, once per signal for all instances, until the last one unsubscribes', async () => {
     const world = await World.open('sqlite');
-    const [one, two] = [executorOf(world), executorOf(world)];
+    const [one, two] = [world.jobs, new MemoryJobs()];
     const before = listeners();
-    await one.start();
+    await executorOf(world).start();
     expect(listeners()).toEqual(before);
 
     const ends = [one.stopOnSignals(['SIGUSR2', 'SIGUSR2']), two.stopOnSignals(['SIGUSR2'])];
@@ -201,7 +202,7 @@ describe('stopOnSignals', () => {
   test.each([[[]], ['SIGTERM'], [['SIGNONE']], [['SIGKILL']], [['toString']]])('rejects %j', async signals => {
     const world = await World.open('sqlite');
 
-    expect(() => executorOf(world).stopOnSignals(signals as never)).toThrow(
+    expect(() => world.jobs.stopOnSignals(signals as never)).toThrow(
       expect.objectContaining({ code: 'INVALID_OPTION', option: 'signals' }),
     );
     await world.close();
@@ -249,10 +250,11 @@ describe('deferListeners', () => {
     const path = '../../src/core/loops/stop-on-signals.ts';
     const copy = (await import(`${path}?copy`)) as { stopOnSignals: unknown; awaitOnSignals: typeof awaitOnSignals };
     expect(copy.stopOnSignals).not.toBe(stopOnSignals);
-    const undo = defer(Promise.resolve());
+    process.on('SIGQUIT', host);
+    const undo = stopOnSignals({ stop: async () => {} }, ['SIGQUIT'], { deferListeners: true }, new Log());
     let finish!: () => void;
 
-    process.emit(signal, signal);
+    process.emit('SIGQUIT', 'SIGQUIT');
     const forget = copy.awaitOnSignals(() => new Promise(resolve => (finish = resolve)));
     await nextTurn();
     expect(host).not.toHaveBeenCalled();
@@ -261,13 +263,23 @@ describe('deferListeners', () => {
 
     expect(host).toHaveBeenCalledTimes(1);
     [undo, forget].forEach(call => call());
+    process.off('SIGQUIT', host);
   });
 
-  test('executors and relays reject invalid options before they listen', async () => {
+  test('an executor or relay refuses a signal at which the application may restart only that part', async () => {
+    const world = await World.open('sqlite');
+
+    for (const each of [executorOf(world), world.jobs.relay({ transport: { publish: async () => [] } })]) {
+      expect(() => each.stopOnSignals(['SIGTERM', 'SIGHUP'])).toThrow('use `jobs.stopOnSignals()`');
+    }
+    await world.close();
+  });
+
+  test('invalid options are rejected before anything listens', async () => {
     const world = await World.open('sqlite');
     const before = listeners();
 
-    for (const each of [executorOf(world), world.jobs.relay({ transport: { publish: async () => [] } })]) {
+    for (const each of [world.jobs, new MemoryJobs()]) {
       for (const options of [null, true, { deferListener: true }, { deferListeners: 'false' }]) {
         expect(() => each.stopOnSignals(undefined, options as never)).toThrow(
           expect.objectContaining({ code: 'INVALID_OPTION' }),

@@ -99,21 +99,15 @@ test('a shutdown listens for a repeated signal until those calls have ended', as
 });
 
 test.each([
-  ['logs that SIGTERM has stopped its consumer if it keeps running', false, ['billing']],
-  ["doesn't log that SIGTERM has stopped its consumer if it closes", true, []],
-])('an application %s', async (_, closes, queues) => {
-  const [broker, logger] = [new Broker(), new Log()];
-  const app = await shop.start([Refunds], { broker, logger });
-  process.once('SIGTERM', () => {});
+  ['SIGTERM', () => void process.once('SIGTERM', () => {}).emit('SIGTERM', 'SIGTERM')],
+  ['`jobs.stop()`', (jobs: Jobs) => jobs.stop()],
+])('%s stops the consumer of a custom broker, also if the application stays open', async (_, stop) => {
+  const broker = new Broker();
+  const app = await shop.start([Refunds], { broker });
 
-  jest.useFakeTimers({ doNotFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'nextTick', 'queueMicrotask'] });
-  process.emit('SIGTERM', 'SIGTERM');
-  await eventually(() => process.listenerCount('SIGTERM') === 0);
-  if (closes) await app.close();
-  await jest.advanceTimersByTimeAsync(60_000).finally(() => jest.useRealTimers());
+  await stop(app.get(Jobs));
 
-  expect(logger.of('consumer_stopped_by_signal').map(({ queue }) => queue)).toEqual(queues);
-  expect(logger.of('running_after_signal')).toHaveLength(closes ? 1 : 0);
+  await eventually(() => broker.log.includes('stopped'));
 });
 
 test('a shutdown logs that it gives up on a consumer after 25 s', async () => {

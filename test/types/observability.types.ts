@@ -130,12 +130,11 @@ export async function health(): Promise<void> {
 } // prettier-ignore
 
 export function signals(): void {
-  const executor = pg.executor({ handlers: [pg.handler(sendInvoice, () => {})] });
-  const takeBack = executor.stopOnSignals();
+  const takeBack = pg.stopOnSignals();
   expectType<void>()(takeBack());
-  executor.stopOnSignals(['SIGTERM', 'SIGHUP']);
+  pg.stopOnSignals(['SIGTERM', 'SIGHUP']);
 
   // @ts-expect-error no such signal
-  executor.stopOnSignals(['SIGNONE']);
+  pg.stopOnSignals(['SIGNONE']);
   expectType<AbortWhy>()(({} as AttemptAbortedError).why);
 }

@@ -14,7 +14,7 @@ const signalled = new Promise<void>(resolve => {
 const jobs = new Jobs<Em>({ orm: await openOrm(driver, entities, { dbName }) });
 const executor = jobs.executor({ handlers: [jobs.handler(sendReceipt, async () => {})] });
 await executor.start();
-executor.stopOnSignals();
+jobs.stopOnSignals();
 if (mode === 'exit') process.on('SIGTERM', () => process.exit());
 
 for (let index = 0; index < 30; index++) {

@@ -5,6 +5,7 @@ import { slicesOf } from '../../core/basics/slices.ts';
 import type { JobVersion, PolledJobs } from '../../core/contracts/polled-jobs.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { runDetached } from '../../core/loops/async-context.ts';
+import type { RunningParts } from '../../core/loops/running-parts.ts';
 import { realDelay, unlessAborted } from '../../core/loops/waiting.ts';
 
 /** The key under which `Jobs` and `MemoryJobs` keep their poll. */
@@ -37,16 +38,21 @@ export class JobPoll {
   readonly jobs: PolledJobs;
   /** The default is unaffected by an application's fake timers, under which `wait()` must still return. */
   timers: PollTimers = { ...uptime, delay: (ms, signal) => realDelay(ms, undefined, { signal }) };
-  /** Ends all watches, for a framework that waits for open responses before it closes the ORM. */
-  readonly shutdown = new AbortController();
+  readonly running: RunningParts;
   readonly #logger: Logger;
   readonly #detached: <T>(work: () => T) => T;
   /** The rounds whose pause hasn't ended, by its length. */
   readonly #open = new Map<number, Round>();
   #warnedAt: Micros = -Infinity;
 
-  constructor(jobs: PolledJobs, logger: Logger, detached: <T>(work: () => T) => T = runDetached) {
+  constructor(
+    jobs: PolledJobs,
+    running: RunningParts,
+    logger: Logger,
+    detached: <T>(work: () => T) => T = runDetached,
+  ) {
     this.jobs = jobs;
+    this.running = running;
     this.#logger = logger;
     this.#detached = detached;
   }

@@ -8,11 +8,12 @@ import type { AnyResultDefinition } from '../../core/job/definition.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
+import { withLinkedSignal } from '../../core/loops/linked-signal.ts';
 import { Backoff } from '../../core/loops/waiting.ts';
 import { pollIntervalMs, type JobPoll } from './job-poll.ts';
 import { snapshotOf } from './typed-job.ts';
 
-/** The job didn't finish within the `timeout` of `wait()`. */
+/** The job didn't finish within the `timeout` of `wait()`, or within 10 seconds after `jobs.stop()`. */
 export class WaitTimeoutError extends JobsError {
   readonly code = 'WAIT_TIMEOUT';
   readonly key: JobKey;
@@ -89,17 +90,20 @@ export async function waitForResult(
  * Only the caller's own read then decides on a result or an error. It throws `WaitTimeoutError` once `timeout` has passed.
  */
 function pauses(poll: JobPoll, key: JobKey, timeout: Duration) {
-  const signal = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
+  const timedOut = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
+  const ends = [timedOut, poll.running.waitsEnd];
   const backoff = new Backoff(firstPauseMs, pollIntervalMs);
 
   return async (state: JobState | null, seen: JobSnapshot | null): Promise<JobSnapshot | null> => {
-    if (signal.aborted) {
+    if (ends.some(({ aborted }) => aborted)) {
       throw new WaitTimeoutError(key, state);
     }
 
     for (;;) {
       // The poll has logged its error.
-      const job = await poll.next(seen, backoff.next(), signal).catch(() => undefined);
+      const job = await withLinkedSignal(ends, signal => poll.next(seen, backoff.next(), signal)).catch(
+        () => undefined,
+      );
       if (job === undefined || isFinished(job.state)) {
         return seen;
       }

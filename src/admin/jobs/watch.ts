@@ -27,7 +27,7 @@ export function watchJob(
   // The tenant is that of the `watch()` call, wherever `next()` is called from.
   const read = boundToCaller((seen: JobSnapshot | null, stopped: AbortSignal) => {
     // A watch that begins during a shutdown still gets one snapshot, or its job would seem to be missing.
-    const shutdown = seen === null ? undefined : poll.shutdown.signal;
+    const shutdown = seen === null ? undefined : poll.running.watchesEnd;
 
     return withLinkedSignal([signal, stopped, shutdown], async (ended, controller) => {
       if (ended.aborted) {

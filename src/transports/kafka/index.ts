@@ -34,10 +34,10 @@ export function kafka(options: KafkaOptions): Kafka {
     resolved,
     kafkaPublisher(resolved),
     async (jobs, ofConsumer, handle) => {
-      const consumer = kafkaConsumer(resolved, jobs, ofConsumer, handle);
-      // Only librdkafka knows all its properties. A client that never connects holds no thread or socket.
-      createClient((await loadClients()).KafkaConsumer, consumerConfigOf(resolved, ofConsumer));
-      return consumer.start();
+      return kafkaConsumer(resolved, jobs, ofConsumer, handle).start(async () => {
+        // Only librdkafka knows all its properties. A client that never connects holds no thread or socket.
+        createClient((await loadClients()).KafkaConsumer, consumerConfigOf(resolved, ofConsumer));
+      });
     },
   );
 

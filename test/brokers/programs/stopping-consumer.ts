@@ -32,11 +32,10 @@ Reflect.set(process, 'emit', (event: unknown, ...args: unknown[]) => {
 const stopped = once(signals, 'SIGTERM').then(() => executor.stop());
 
 if (modes.includes('exit')) process.on('SIGTERM', () => process.exit(0));
-if (modes.includes('listen')) process.on('SIGTERM', () => void stopped.then(() => console.log('executor stopped')));
 if (modes.includes('hang')) void stopped.then(() => setImmediate(() => mock.timers.tick(25_000)));
 if (modes.includes('job')) await jobs.submit(awaitReply.create({}));
 await executor.start();
-executor.stopOnSignals(['SIGTERM'], { deferListeners: modes.includes('defer') });
+jobs.stopOnSignals(['SIGTERM'], { deferListeners: modes.includes('defer') });
 
 async function handle(messages: readonly Message[]): Promise<void> {
   for (const { id } of messages) console.log(`running ${id}`);

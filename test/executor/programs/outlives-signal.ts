@@ -18,7 +18,7 @@ function printWarnings(): void {
 }
 
 async function onSignal(): Promise<void> {
-  await Promise.all(executors.map(executor => executor.stop()));
+  await world.jobs.stop();
   await nextTurn();
 
   if (mode === 'close') {
@@ -34,7 +34,7 @@ async function onSignal(): Promise<void> {
 process.on(signal, () => void onSignal());
 for (const executor of executors) {
   await executor.start();
-  executor.stopOnSignals([signal], { deferListeners: mode === 'deferred' });
+  world.jobs.stopOnSignals([signal], { deferListeners: mode === 'deferred' });
 }
-if (mode !== 'close') mock.timers.enable({ apis: ['setInterval'] });
+if (mode !== 'close') mock.timers.enable({ apis: ['setTimeout'] });
 console.log('ready');

@@ -39,12 +39,11 @@ executor.stop = () => {
 process.on('exit', () => world.log.of('exit_before_stop').forEach(entry => writeSync(1, `${JSON.stringify(entry)}\n`)));
 if (mode.endsWith('framework')) ['SIGTERM', 'SIGINT'].forEach(signal => process.on(signal, () => process.exit(7)));
 const deferListeners = mode.startsWith('deferred');
-const takeBack = [executor.stopOnSignals(undefined, { deferListeners }), second.stopOnSignals(['SIGTERM'])];
+const takeBack = [jobs.stopOnSignals(undefined, { deferListeners }), jobs.stopOnSignals(['SIGTERM'])];
 if (mode === 'taken back') takeBack.forEach(call => call());
 if (mode === 'host') {
   process.once('SIGTERM', () => {
-    void executor.stop().then(async () => {
-      await second.stop();
+    void jobs.stop().then(async () => {
       await closeOrm(world.orm);
       console.log('closed by the host');
       process.exit(7);

@@ -39,6 +39,6 @@ async function shutDown(): Promise<void> {
   if (ending === 'process.exit()') process.exit(0);
 }
 
-if (ending === 'stopOnSignals()') relay.stopOnSignals();
+if (ending === 'stopOnSignals()') jobs.stopOnSignals();
 else process.once('SIGTERM', () => void shutDown());
 console.log('started');

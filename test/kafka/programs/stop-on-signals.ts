@@ -10,7 +10,7 @@ const broker = kafka({ connection: { 'bootstrap.servers': servers } });
 const relay = jobs.relay({ transport: broker });
 
 await relay.start();
-relay.stopOnSignals();
+jobs.stopOnSignals();
 await broker.consume(jobs, { group: topic, topics: [topic] }, async (_, { id }) => {
   console.log(`running ${id}`);
   await once(process.stdin, 'data');

@@ -40,9 +40,9 @@ console.log('ready');
 
 async function start(): Promise<Jobs> {
   const jobs = new Jobs({ orm, logger });
-  const consumer = await broker.consume(jobs, source, handleMessage);
+  await broker.consume(jobs, source, handleMessage);
   if (settings.shutdown === 'consumer only') {
-    exitAfter(() => consumer.stop());
+    exitAfter(() => jobs.stop());
     return jobs;
   }
 
@@ -51,10 +51,9 @@ async function start(): Promise<Jobs> {
   await executor.start();
   await relay.start();
   if (settings.shutdown === 'own handler') {
-    exitAfter(() => Promise.all([consumer.stop(), executor.stop(), relay.stop()]));
+    exitAfter(() => jobs.stop());
   } else {
-    executor.stopOnSignals();
-    relay.stopOnSignals();
+    jobs.stopOnSignals();
   }
 
   return jobs;

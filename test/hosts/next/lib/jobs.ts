@@ -11,7 +11,7 @@ export async function startExecutor() {
     concurrency: 4,
     drainTimeout: '20s',
   });
-  const removeListeners = executor.stopOnSignals(['SIGTERM', 'SIGINT'], {
+  const removeListeners = jobs.stopOnSignals(['SIGTERM', 'SIGINT'], {
     deferListeners: true,
   });
 

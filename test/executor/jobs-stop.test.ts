@@ -1,0 +1,105 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { mock } from 'node:test';
+import { nextTurn } from '../../src/core/loops/waiting.ts';
+import { defineJob, jobEntities, Jobs, transactionalBatch } from '../../src/index.ts';
+import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
+import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
+import { latch } from './support/latch.ts';
+import { Log } from './support/log.ts';
+
+const work = defineJob<object>()({ name: 'work' });
+
+describe.each(['Jobs', 'MemoryJobs'])('%s.stop()', kind => {
+  let orm: TestOrm | undefined;
+  let jobs: Jobs;
+  let log: Log;
+
+  beforeEach(async () => {
+    log = new Log();
+    orm = kind === 'Jobs' ? await createOrm('sqlite', jobEntities) : undefined;
+    jobs = orm ? new Jobs({ orm, logger: log }) : (new MemoryJobs({ logger: log }) as never);
+    await jobs.submit(work.create({}, { id: 'a' }));
+  });
+  afterEach(async () => {
+    mock.timers.reset();
+    await jobs.stop();
+    if (orm) await dropOrm(orm);
+  });
+
+  const executorOf = (run: Parameters<typeof jobs.handler<typeof work>>[1]) =>
+    jobs.executor({ handlers: [jobs.handler(work, run)] });
+  const stateOf = async (id: string) => (await jobs.get(id))?.state;
+
+  test.each(['start', 'runUntilIdle'] as const)('awaits the job of %s(), also in a second call', async method => {
+    const [began, gate] = [latch(), latch()];
+    const started = executorOf(() => (began.open(), gate.opened))[method]();
+    await began.opened;
+
+    void jobs.stop();
+    await jobs.submit(work.create({}, { id: 'b' }));
+    void nextTurn().then(() => gate.open());
+    await jobs.stop();
+
+    expect([await stateOf('a'), await stateOf('b')]).toEqual(['succeeded', 'queued']);
+    await started;
+  });
+
+  test('stops an executor that starts during the stop, but not one that starts afterwards', async () => {
+    const executor = executorOf(() => {});
+
+    await Promise.all([jobs.stop(), executor.start()]);
+    expect(log.of('executor_stopped')).toHaveLength(1);
+
+    await executor.start();
+    await jobs.submit(work.create({}, { id: 'b' }));
+    expect(await jobs.wait('b', { timeout: '10s' })).toMatchObject({ state: 'succeeded' });
+  });
+
+  test.each([
+    ['a handler', () => executorOf(() => jobs.stop())],
+    ['a handler after its commit', () => executorOf(job => job.transactional(async () => {}).then(() => jobs.stop()))],
+    ['a batch', () => executorOf(transactionalBatch({}, () => jobs.stop()))],
+  ])('does not wait for %s that awaits it', async (_, create) => {
+    await create().start();
+    await log.until('executor_stopped');
+
+    expect(await stateOf('a')).toBe('succeeded');
+    expect(log.troubles).toEqual([]);
+  });
+
+  test('ends the watches until an executor starts again', async () => {
+    const watch = jobs.watch('a');
+    await watch.next();
+    const next = watch.next();
+
+    await jobs.stop();
+
+    expect((await next).done).toBe(true);
+    expect(await Array.fromAsync(jobs.watch('a'))).toHaveLength(1);
+
+    const gate = latch();
+    await executorOf(() => gate.opened).start();
+    const states: string[] = [];
+    for await (const { state } of jobs.watch('a')) {
+      states.push(state);
+      gate.open();
+    }
+    expect(states.at(-1)).toBe('succeeded');
+  });
+
+  test('gives a wait 10 more seconds, and leaves a later one its own timeout', async () => {
+    await jobs.submit(work.create({}, { id: 'b' }));
+    const [ending, endless] = ['a', 'b'].map(id => jobs.wait(id, { timeout: '1h' }));
+
+    mock.timers.enable({ apis: ['setTimeout'] });
+    await jobs.stop();
+    const later = jobs.wait('b', { timeout: '1h' });
+    await jobs.cancel('a');
+    expect(await ending).toMatchObject({ state: 'cancelled' });
+    mock.timers.tick(10_000);
+
+    await expect(endless).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
+    await jobs.cancel('b');
+    expect(await later).toMatchObject({ state: 'cancelled' });
+  });
+});
