@@ -58,8 +58,7 @@ async function runOn(orm: MikroORM): Promise<void> {
   await relay.start();
   await deliverAll(options.messages, message => handle(jobs, message));
   process.exitCode = (await isSettled(orm, jobs)) ? 0 : 1;
-  await relay.stop();
-  await executor.stop();
+  await jobs.stop();
 
   console.log(await report(orm.em));
   await orm.close();

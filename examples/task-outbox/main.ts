@@ -65,8 +65,8 @@ async function send(place: Place, server: string | undefined): Promise<void> {
   if (server === undefined) throw new Error('send requires --server <URL>. Use the URL that task-server prints.');
   const platform = new TaskClient(server);
 
-  const sender = senderOf(new Jobs({ orm: await openDatabase(place) }), platform);
-  sender.stopOnSignals();
-  await sender.start();
+  const jobs = new Jobs({ orm: await openDatabase(place) });
+  jobs.stopOnSignals();
+  await senderOf(jobs, platform).start();
   console.log('sending');
 }

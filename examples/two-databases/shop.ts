@@ -32,8 +32,5 @@ export async function startShop(jobs: Jobs, transport: Transport): Promise<() =>
   await executor.start();
   await relay.start();
 
-  return async () => {
-    await executor.stop();
-    await relay.stop();
-  };
+  return () => jobs.stop();
 }

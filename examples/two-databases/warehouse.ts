@@ -19,14 +19,11 @@ export async function startWarehouse(jobs: Jobs, broker: ReturnType<typeof nats>
 
   const source = { stream: 'warehouse', durable: 'warehouse' };
   // The job commits with the message's receipt, so a redelivery stages no second job.
-  const consumer = await broker.consume(jobs, source, async (unit, message) => {
+  await broker.consume(jobs, source, async (unit, message) => {
     await unit.stage(fulfil.createFromJson(message.content));
   });
   const executor = jobs.executor({ handlers: [handler] });
   await executor.start();
 
-  return async () => {
-    await consumer.stop();
-    await executor.stop();
-  };
+  return () => jobs.stop();
 }

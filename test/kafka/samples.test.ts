@@ -42,7 +42,7 @@ describeWithKafka("the manual's Kafka samples", () => {
     fs.rmSync(folder, { recursive: true });
     const jobs = newJobs();
     const code = onCluster(sampleWith(guide, 'broker.consume'))
-      .replace('relay.stopOnSignals();', '')
+      .replace('jobs.stopOnSignals();', '')
       .replace('await broker.consume', 'const consumer = $&');
     const scope = { defineMessage, messageHandler, kafka, z, jobs, sendReceipt: receipt };
     const result = `[orderPaid.create({ orderId: '1' }), relay, consumer]`;

@@ -8,8 +8,8 @@ import { runDetached } from '../../core/loops/async-context.ts';
 import type { RunningParts } from '../../core/loops/running-parts.ts';
 import { realDelay, unlessAborted } from '../../core/loops/waiting.ts';
 
-/** The key under which `Jobs` and `MemoryJobs` keep their poll. */
-export const jobPoll = Symbol('jobPoll');
+/** The key under which `Jobs` and `MemoryJobs` keep their poll. Registered, because the ESM and CommonJS builds share it. */
+export const jobPoll: unique symbol = Symbol.for('mikro-orm-jobs.jobPoll');
 
 export const pollIntervalMs = 500;
 const keysPerStatement = 500;
