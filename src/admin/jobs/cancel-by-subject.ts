@@ -13,7 +13,7 @@ import { checkedFilter } from './job-filter.ts';
 
 /** The options of `cancelBySubject()`. */
 export interface CancelBySubjectOptions extends ActorOption {
-  /** Cancels only the jobs with one of these definition names. An empty array matches no job. @default all names */
+  /** Cancels only the jobs with one of these names, or a name in its `from`. An empty array matches no job. @default all */
   readonly names?: readonly string[];
   /** Free text, up to 1 KiB as UTF-8. */
   readonly reason?: string;
@@ -50,7 +50,7 @@ export async function cancelBySubject(
   // A cancel request for the calling job would stop it, and roll back its transaction with the other cancellations.
   const own = how.canceller;
 
-  const ids = await jobs.idsOfSubject(filter, maxJobs + 1);
+  const ids = await jobs.idsOfSubject({ ...filter, ...how.onlyIf }, maxJobs + 1);
   if (ids.length > maxJobs) {
     throw new InvalidOptionError('subject', 'have at most 1,000 jobs to cancel', subject, {
       advice: "Nothing was cancelled. Use `cancelAll({ subject }, { limit: 'all' })` outside a transaction.",

@@ -1,4 +1,5 @@
 import type { Instant } from '../../core/input/instant.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import type { JobFilter } from '../../core/contracts/job-queries.ts';
@@ -13,8 +14,10 @@ import type {
   RetryAnswer,
   RunNowAnswer,
 } from '../../core/contracts/operator-actions.ts';
+import type { Store } from '../../core/contracts/store.ts';
 import { cancelAndEmit, markSucceededAndEmit, resurrectAndEmit, retryAndEmit } from '../../core/events/event-stream.ts';
 import { cancelledByCaller } from '../../core/job/calling-attempt.ts';
+import { isConvertedBy } from '../../core/job/conversions.ts';
 import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
 import { limitKeysOf } from '../../core/job/limit.ts';
 import type { JobLogLine } from '../../core/job/log.ts';
@@ -111,7 +114,7 @@ export interface SingleJobs extends StepControl {
    * job's identity is unchanged. Of several concurrent calls, only one takes effect.
    *
    * @throws InvalidOptionError for a workflow that has had its `onCancel` job, unless that has succeeded and you pass `redo`
-   * @throws RepairMismatchError if the repaired payload was created by another definition or version
+   * @throws RepairMismatchError if the repaired payload's definition neither is the job's nor converts it
    */
   resurrect(id: string, options?: ResurrectOptions): Promise<ResurrectAnswer>;
 
@@ -132,7 +135,7 @@ export interface SingleJobs extends StepControl {
    * Changes the payload, queue or priority of a queued or awaiting job, which keeps its due time, attempts and unique
    * key. Returns `not_waiting` if it is running or has finished; `resurrect` takes the same options.
    *
-   * @throws RepairMismatchError if the repaired payload was created by another definition or version
+   * @throws RepairMismatchError if the repaired payload's definition neither is the job's nor converts it
    */
   repair(id: string, options: RepairOptions): Promise<RepairAnswer>;
 
@@ -222,7 +225,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         const key = keyOf(id);
         const { children, redo, ...others } = checkKnown(options, [...knownRepairOptions, 'children', 'redo']);
         const hasChildren = isWithChildren(children);
-        const how = { ...checkedRepair(others), ...(await checkedRedo(jobs, key, redo)) };
+        const how = { ...(await checkedRepair(jobs, key, others)), ...(await checkedRedo(jobs, key, redo)) };
         return hasChildren
           ? ((await requeueWithDescendants(jobs, events, key, { budget: 'fresh', ...how })).answer as ResurrectAnswer)
           : resurrectAndEmit(jobs, events, key, how);
@@ -249,7 +252,8 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
     },
     repair: (id: string, options: RepairOptions) => {
       return withStores('repair()', async ({ jobs }) => {
-        return jobs.repair(keyOf(id), checkedRepair(checkKnown(options, knownRepairOptions)));
+        const key = keyOf(id);
+        return jobs.repair(key, await checkedRepair(jobs, key, checkKnown(options, knownRepairOptions)));
       });
     },
     reschedule: (id: string, at: Instant, options: ActorOption = {}) => {
@@ -272,13 +276,26 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
 const knownRepairOptions = ['repaired', 'priority', 'queue', 'actor'] satisfies Array<keyof RepairOptions>;
 
 /** @throws InvalidOptionError naming the option */
-function checkedRepair({ repaired, priority, queue, actor }: RepairOptions): Repair {
-  return {
+async function checkedRepair(
+  store: Store,
+  key: JobKey,
+  { repaired, priority, queue, actor }: RepairOptions,
+): Promise<Repair> {
+  const how = {
     ...(repaired !== undefined && { repair: repairOf(repaired) }),
     ...(priority !== undefined && { priority: asOption('priority', priority, checkedPriority) }),
     ...(queue !== undefined && { queue: checkedText('queue', queue) }),
     ...actorOf(actor),
   };
+  const job = how.repair ? await store.get(key) : null;
+  if (job === null || !isConvertedBy(how.repair!, job)) return how;
+
+  // A workflow's steps and signals stay with the version that they were stored for.
+  if ((await store.steps.historyIfReadable(key)).length > 0) return how;
+
+  // A running attempt may still store some.
+  const attemptCount = job.attemptCount - Number(job.state === 'running');
+  return { ...how, repair: { ...how.repair!, converts: { name: job.name, version: job.version, attemptCount } } };
 }
 
 function repairOf(repaired: Submission): NonNullable<Repair['repair']> {

@@ -3,6 +3,7 @@ import { InvalidOptionError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import { refuseUnset } from '../../core/basics/refuse-unset.ts';
 import { searchConditions, searchedTexts, type JobFilter } from '../../core/contracts/job-queries.ts';
+import { withFormerNames } from '../../core/job/conversions.ts';
 import {
   asOption,
   checkedId,
@@ -53,7 +54,8 @@ export function checkedFilter(filter: JobFilter, fields = filterFields): JobFilt
   }
   checkSearch(filter);
 
-  return filter;
+  // An application names a subject's jobs by `definition.name`. Other filters have the names that an operator sees.
+  return filter.subject !== undefined && filter.names ? { ...filter, names: withFormerNames(filter.names) } : filter;
 }
 
 function checkSearch({ ids, idPrefix, metadata, text, textIn }: JobFilter): void {

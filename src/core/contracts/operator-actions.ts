@@ -65,7 +65,13 @@ export interface Repairs {
 /** The changes that an operator makes with `repair()` to a waiting job, or with `resurrect()` to a finished one. */
 export interface Repair extends DoneBy {
   /** The payload to run instead of the submitted one, created by the job's own definition, with its keys. */
-  readonly repair?: Pick<Submission, 'name' | 'version' | 'payload' | 'limitKey' | 'failureLimitKey'>;
+  readonly repair?: Pick<Submission, 'name' | 'version' | 'payload' | 'limitKey' | 'failureLimitKey'> & {
+    /**
+     * @internal The job as it was read without steps, if the payload's definition converts it. The job then gets the
+     * payload's name and version, so that no release reads the new payload as an old one.
+     */
+    readonly converts?: { readonly name: string; readonly version: string; readonly attemptCount: number };
+  };
   readonly priority?: number;
   readonly queue?: string;
 }

@@ -38,6 +38,11 @@ const fromField = Symbol.for('mikro-orm-jobs.definition.from');
 /** The definitions with `from` whose `onFailure` or `onCancel` is this one. They add themselves when they are defined. */
 export const originalsField = Symbol.for('mikro-orm-jobs.definition.originals');
 
+/** The job definitions with conversions, by name and version, for calls that get only those strings. */
+const registered = ((globalThis as Record<symbol, Map<string, DefinitionKey> | undefined>)[
+  Symbol.for('mikro-orm-jobs.convertingDefinitions')
+] ??= new Map());
+
 interface WithConversions {
   readonly [fromField]?: { readonly conversions: Conversion[]; readonly formerNames: readonly string[] };
   readonly [originalsField]?: DefinitionKey[];
@@ -85,11 +90,28 @@ function checkedConversion(own: DefinitionKey, name: string, version: string, co
   return { name, version, convert: convert as Convert<unknown> };
 }
 
+/** Call it for a job definition with `from`. @param failureJobs its `onFailure` and `onCancel` */
+export function registerConversions(definition: DefinitionKey, failureJobs: readonly DefinitionKey[]): void {
+  for (const each of [definition, ...failureJobs]) registered.set(`${each.name}\0${each.version}`, each);
+  for (const each of failureJobs) shareConversions(definition, each);
+}
+
+/** Whether this process has a job definition with the name and version `current` that converts `stored`. */
+export function isConvertedBy(current: DefinitionKey, stored: DefinitionKey): boolean {
+  return conversionFor(registered.get(`${current.name}\0${current.version}`) ?? {}, stored) !== undefined;
+}
+
+/** These job names, and the former names of this process's definitions that have one of them. */
+export function withFormerNames(names: readonly string[]): string[] {
+  const renamed = [...registered.values()].filter(({ name }) => names.includes(name));
+  return [...new Set([...names, ...renamed.flatMap(formerNamesOf)])];
+}
+
 /**
  * Lets a definition's `onFailure` or `onCancel` job read the payloads that the definition converts. Any process may
  * enqueue that job, with a copy of the stored payload, so its version says which shape that has: `failureVersionFor`.
  */
-export function shareConversions(definition: DefinitionKey, failureJob: DefinitionKey): void {
+function shareConversions(definition: DefinitionKey, failureJob: DefinitionKey): void {
   const { [fromField]: own, [originalsField]: originals } = failureJob as WithConversions;
   const names = new Set([failureJob.name, ...formerNamesOf(failureJob)]);
 

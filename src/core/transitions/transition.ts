@@ -42,7 +42,7 @@ export interface JobRecord extends JobKey {
 
 /** The fields to write. A missing field keeps its value. */
 export type JobPatch = Partial<
-  Omit<JobRecord, 'scope' | 'id' | 'name' | 'version' | 'maxAttempts' | 'onInterrupt' | 'limitKey'> & {
+  Omit<JobRecord, 'scope' | 'id' | 'maxAttempts' | 'onInterrupt' | 'limitKey'> & {
     readonly executorId: null;
     readonly startedAt: null;
     /** Null frees the job's unique key. Only a merge or a retry sets one. */
