@@ -97,7 +97,7 @@ export class JobEnd {
     if (why.reason === 'dedupe') return (await firstOf([inScope(why.holderId)]))!;
     if (why.reason === 'key_ordered') return (await firstOf([why.holder]))!;
     if (why.reason === 'key_rate') return at(why.nextStartAt);
-    if (why.reason === 'due_later' && why.problem === 'workflow_unknown') return blocked(why.text);
+    if (why.reason === 'due_later' && why.problem !== undefined) return blocked(why.text);
     if (why.reason !== 'due_later' || why.step?.kind !== 'batch') return at(job.nextRunAt);
 
     const filter = { scope: key.scope, batchOf: key.id, states: activeStates };

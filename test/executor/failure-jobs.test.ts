@@ -105,7 +105,10 @@ function onEveryStore(open: () => Promise<{ jobs: MemoryJobs; em?: undefined }>)
   test('a job with an invalid payload gets a failure job with that payload', async () => {
     await jobs.submit(report.create('text'));
 
-    await drain(defineJob({ name: 'report', schema: z.number(), onFailure: reportFailed }) as never, () => {});
+    const strict = defineJob({ name: 'report', schema: z.number(), onFailure: reportFailed }) as never;
+    await drain(strict, () => {});
+    kit.clock.advance('1h');
+    await drain(strict, () => {});
 
     expect(handled).toMatchObject([{ payload: 'text', failure: { reason: 'payload_invalid' } }]);
   });

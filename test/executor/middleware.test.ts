@@ -85,7 +85,7 @@ forEachDriver(driver => {
       [(_, next) => (calls.push('middleware'), next())],
     );
 
-    expect(job).toMatchObject({ state: 'failed', failureReason: 'payload_invalid' });
+    expect(job).toMatchObject({ state: 'queued', failureReason: 'payload_invalid' });
     expect(calls).toEqual([]);
   });
 

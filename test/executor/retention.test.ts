@@ -187,6 +187,8 @@ forEachDriver(driver => {
 
   test('a payload that failed validation is repaired, and the handler receives the repaired one', async () => {
     await world.jobs.submit(defineJob<object>()({ name: 'work' }).create({ order: 1 }, { id: 'a' }));
+    await world.executor([world.jobs.handler(work, () => {})]).runUntilIdle();
+    clock.advance(60 * minute);
     await runOnce('a', () => Promise.resolve());
     expect(await world.job('a')).toMatchObject({ state: 'failed', failureReason: 'payload_invalid' });
 

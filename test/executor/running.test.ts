@@ -268,7 +268,7 @@ forEachDriver(driver => {
     expect(await world.jobs.store.running({ limit: 1 })).toEqual([]);
   });
 
-  test('a payload that fails validation fails its job without calling the handler', async () => {
+  test('a payload that fails validation postpones its job without calling the handler', async () => {
     let calls = 0;
     const strict = defineJob({
       name: 'greet',
@@ -287,7 +287,7 @@ forEachDriver(driver => {
     const executor = world.executor([world.jobs.handler(strict, async () => void calls++)]);
 
     await executor.start();
-    await until(async () => (await world.job('a')).state === 'failed');
+    await until(async () => (await world.job('a')).failureReason !== null);
     await executor.stop();
 
     expect(calls).toBe(0);

@@ -132,13 +132,13 @@ forEachDriver(driver => {
       ],
     });
 
-    expect(result).toMatchObject({ succeeded: 0, failed: 3, snoozed: 1, cancelled: 2 });
+    expect(result).toMatchObject({ succeeded: 0, failed: 2, snoozed: 2, cancelled: 2 });
     expect(result.errors.map(({ id, error }) => [id, String(error)])).toEqual([
       ['declined', expect.stringContaining('declined')],
       ['answers', expect.stringContaining('returned a string of 5000 characters')],
       ['wrong', expect.stringContaining('does not fit the schema')],
     ]);
-    expect(result.nextDueAt).toEqual(new Date(kit.clock.now.getTime() + 3_600_000));
+    expect(result.nextDueAt).toEqual(new Date(kit.clock.now.getTime() + 5000));
   });
 
   test("with throwErrors the handler's own error is thrown once it is stored, and nothing runs after it", async () => {

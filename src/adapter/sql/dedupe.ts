@@ -52,7 +52,7 @@ export const isAwaitingKey = sql`
 /** The columns of a job `j` that a merge reads. */
 export const mergedColumns = columnsOf('job', [
   'scope_hash', 'id', 'scope', 'name', 'version', 'queue', 'priority', 'state', 'attempt_count', 'revision',
-  'created_at', 'next_run_at', 'retry_until', 'dedupe_hash', 'dedupe',
+  'created_at', 'next_run_at', 'retry_until', 'dedupe_hash', 'dedupe', 'failure_reason',
 ], 'j'); // prettier-ignore
 
 export type MergedJobRow = Selected<typeof mergedColumns>;

@@ -4,7 +4,7 @@ import { resultIn } from '../../core/attempts/settlement.ts';
 import type { Micros } from '../../core/basics/clock.ts';
 import { ResultInvalidError } from '../../core/basics/handler-errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import type { AttemptRef, Settlement } from '../../core/contracts/attempt.ts';
+import { isRefusal, type AttemptRef, type Settlement } from '../../core/contracts/attempt.ts';
 import { isExpiry } from '../../core/contracts/expiry.ts';
 import type {
   AttemptStatus,
@@ -153,8 +153,8 @@ export class AttemptWriter {
     return inDistinctBatches(settlements, async once => {
       const decisions = await this.#end(once, settle);
       await this.#deleteUnkept(decisions);
-      // An expiry returns its start to a rate limit, and executors that wait for a rate ignore `room`.
-      if (once.some(settlement => isExpiry(settlement) && this.#deps.held.hasLimitKey(settlement))) {
+      // An expiry or refusal returns its start to a rate limit, and executors that wait for a rate ignore `room`.
+      if (once.some(each => (isExpiry(each) || isRefusal(each)) && this.#deps.held.hasLimitKey(each))) {
         this.#deps.hints.send({ kind: 'due' });
       }
 

@@ -296,6 +296,7 @@ function toMergedRow(row: MergedJobRow): MergedRow {
     dedupe: storedDedupeOf(row.dedupe),
     state: row.state,
     attemptCount: Number(row.attempt_count),
+    failureReason: row.failure_reason,
     revision: Number(row.revision),
     createdAt: Number(row.created_at),
     nextRunAt: Number(row.next_run_at),

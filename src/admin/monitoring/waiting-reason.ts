@@ -38,8 +38,8 @@ export type WaitingReason =
       readonly dueAt: Date;
       readonly step?: AwaitedStep;
       readonly retriedStep?: string;
-      /** Present if its stored steps or payload don't fit the deployed code. It is tried again at `dueAt`. */
-      readonly problem?: 'workflow_unknown';
+      /** Present if its stored steps or its payload don't fit the deployed code. It is tried again at `dueAt`. */
+      readonly problem?: 'workflow_unknown' | 'payload_refused';
     }
   /** Its last attempt failed, and it is retried at `dueAt`. */
   | { readonly reason: 'waits_for_retry'; readonly dueAt: Date; readonly failureReason: FailureReason }
@@ -132,6 +132,8 @@ export function blockingReason(
 
   if (microsOf(job.nextRunAt) > now) {
     const { nextRunAt: dueAt, failureReason } = job;
+    if (failureReason === 'payload_invalid') return { reason: 'due_later', dueAt, problem: 'payload_refused' };
+
     return failureReason === null
       ? { reason: 'due_later', dueAt }
       : { reason: 'waits_for_retry', dueAt, failureReason };

@@ -144,9 +144,15 @@ export function waitingText(found: WaitingReason, key: JobKey, job: JobSnapshot 
     case 'dedupe':
       return `The job "${found.holderId}" has the same \`dedupe\` key. This one is queued when that job has finished.`;
     case 'due_later':
+      if (found.problem === 'payload_refused') {
+        return (
+          'The deployed schema refuses its payload. Deploy a release that accepts it, or repair or cancel the job. ' +
+          `It is tried again at ${found.dueAt.toISOString()}.`
+        );
+      }
       if (found.problem !== undefined) {
         return (
-          "Its stored steps or payload don't fit the deployed code (workflow_unknown). Deploy a release that knows this " +
+          "Its stored steps or signals don't fit the deployed code (workflow_unknown). Deploy a release that knows this " +
           `workflow, or cancel the job. It is tried again at ${found.dueAt.toISOString()}.`
         );
       }

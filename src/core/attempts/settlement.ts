@@ -12,7 +12,7 @@ import {
   type SnoozeError,
 } from '../basics/handler-errors.ts';
 import { latestInstant, microsOf, microsOfMs, type Micros } from '../basics/clock.ts';
-import type { Attempt, AttemptRef, Progress, Settlement } from '../contracts/attempt.ts';
+import type { Attempt, AttemptRef, Progress, Refusal, Settlement } from '../contracts/attempt.ts';
 import type { ResultSettlement } from '../contracts/store.ts';
 import type { FailureReason } from '../job/states.ts';
 import { isResultRef, resultRefRule, resultText, type ResultOption } from '../job/result.ts';
@@ -24,8 +24,8 @@ import { isPermanentStepError } from '../job/steps.ts';
 export type Outcome =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown }
-  /** The stored payload doesn't match the definition, so the handler never started. */
-  | { readonly kind: 'payload_invalid'; readonly error: unknown }
+  /** The stored payload doesn't match the definition, so the handler never started. Without `wait`, the job fails. */
+  | { readonly kind: 'payload_invalid'; readonly error: unknown; readonly wait?: Pick<Refusal, 'nextRunAt' | 'error'> }
   /** `job.transactional()` was rolled back because its callback returned an invalid result. */
   | { readonly kind: 'result_invalid'; readonly error: unknown }
   /** The timeout expired before the handler ended. An abandoned handler may still be running. */
@@ -63,6 +63,9 @@ export function settlementFor(attempt: Attempt, outcome: Outcome, context: Settl
     case 'threw':
       return threw(attempt, outcome.error, context);
     case 'payload_invalid':
+      return outcome.wait === undefined
+        ? failed(attempt, outcome.kind, outcome.error, context)
+        : { ...base(attempt, context), outcome: 'snoozed', failureReason: outcome.kind, ...outcome.wait };
     case 'result_invalid':
       return failed(attempt, outcome.kind, outcome.error, context);
     case 'timed_out':

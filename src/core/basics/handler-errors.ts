@@ -68,7 +68,7 @@ export class SnoozeError extends JobsError {
 
 /**
  * The stored payload doesn't match the definition's schema, or a manual edit made the job's row unreadable. The handler
- * isn't called, and the job fails with the reason `payload_invalid`.
+ * isn't called. The job waits for another release, or fails with the reason `payload_invalid`.
  */
 export class PayloadInvalidError extends JobsError {
   readonly code = 'PAYLOAD_INVALID';

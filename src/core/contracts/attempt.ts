@@ -94,7 +94,21 @@ export type Settlement = AttemptRef & { readonly progress: Progress | null } & (
         readonly error: string | null;
       }
     | { readonly outcome: 'snoozed'; readonly nextRunAt: Micros }
+    | Refusal
   );
+
+/** Postpones a job whose payload was refused, and undoes its claim: it counts neither for `maxAttempts` nor for a rate limit. */
+export interface Refusal {
+  readonly outcome: 'snoozed';
+  readonly nextRunAt: Micros;
+  readonly failureReason: 'payload_invalid';
+  readonly error: string;
+}
+
+export function isRefusal(settlement: Settlement): settlement is Settlement & Refusal {
+  return settlement.outcome === 'snoozed' && 'failureReason' in settlement;
+}
+
 /** How a `Settlement` ends its attempt. */
 export type SettlementOutcome = Settlement['outcome'];
 

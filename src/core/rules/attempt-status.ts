@@ -1,4 +1,4 @@
-import { stateAfter, type AttemptRef, type RunningAttempt, type Settlement } from '../contracts/attempt.ts';
+import { isRefusal, stateAfter, type AttemptRef, type RunningAttempt, type Settlement } from '../contracts/attempt.ts';
 import { isExpiry } from '../contracts/expiry.ts';
 import type { AttemptStatus, NotEnded, RecoverAnswer, Recovered } from '../contracts/job-store.ts';
 import type { AttemptState, JobState } from '../job/states.ts';
@@ -51,11 +51,11 @@ export function whyNotEnded(ref: AttemptRef, fate: AttemptFate): NotEnded {
  * differently or not at all.
  */
 export function stateSettledBefore(settlement: Settlement, fate: AttemptFate): JobState | null {
-  if (fate.attempt === null && isExpiry(settlement)) {
-    // An expiry deletes the attempt's row, so only the job shows it.
+  if (fate.attempt === null && (isExpiry(settlement) || isRefusal(settlement))) {
+    // These delete the attempt's row, so only the job shows them.
     const { job } = fate;
-    const hasExpired = job?.state === 'failed' && job.failureReason === settlement.failureReason;
-    return hasExpired && job.attemptCount === settlement.attempt - 1 ? 'failed' : null;
+    const isWritten = job?.state === stateAfter(settlement) && job.failureReason === settlement.failureReason;
+    return isWritten && job.attemptCount === settlement.attempt - 1 ? job.state : null;
   }
   if (fate.attempt === null || isOwner(settlement, fate)) {
     return null;

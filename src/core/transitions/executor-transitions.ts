@@ -4,7 +4,7 @@ import { firstLineOf } from '../basics/text.ts';
 import type { Micros } from '../basics/clock.ts';
 import { timedId } from '../basics/timed-id.ts';
 import { logIn } from '../contracts/attempt-logs.ts';
-import { stateAfter, type AttemptRef, type Progress, type Settlement } from '../contracts/attempt.ts';
+import { isRefusal, stateAfter, type AttemptRef, type Progress, type Settlement } from '../contracts/attempt.ts';
 import { isExpiry } from '../contracts/expiry.ts';
 import type { Recovery } from '../contracts/job-store.ts';
 import { keepsDueTime } from '../contracts/step-store.ts';
@@ -43,6 +43,10 @@ export function progress(job: JobRecord, report: Progress): Transition<boolean> 
 export function settle(job: JobRecord, settlement: Settlement, now: Micros): Transition<JobState | 'no_attempts_left'> {
   if (isExpiry(settlement)) {
     return unclaimed(job, now, 'failed', expired(settlement.error, now));
+  }
+  if (isRefusal(settlement)) {
+    const { nextRunAt, failureReason, error: lastError } = settlement;
+    return unclaimed(job, now, 'queued', { ...enter('queued', now), nextRunAt, failureReason, lastError });
   }
 
   const reported = progressAfter(job, settlement.progress);

@@ -2,7 +2,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import { microsOf, microsOfMs, type Micros } from '../basics/clock.ts';
 import { isMergeable, type Dedupe } from '../job/dedupe.ts';
 import type { JobSnapshot } from '../job/snapshot.ts';
-import type { JobState } from '../job/states.ts';
+import type { FailureReason, JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 
 /** What a waiting job takes over from a duplicate that it absorbs. */
@@ -16,6 +16,7 @@ export interface MergedJob extends JobKey, Urgency {
   readonly dedupe?: Dedupe | undefined;
   readonly state: JobState;
   readonly attemptCount: number;
+  readonly failureReason: FailureReason | null;
   readonly revision: number;
   readonly createdAt: Micros;
   readonly retryUntil: Micros | null;
@@ -53,12 +54,13 @@ export function mergeOf<Job extends MergedJob>(
   const inOrder = [...awaiting].sort(byCommitOrder);
   const replacement = inOrder.findLast(({ dedupe }) => dedupe?.replace);
   const isWaiting = holder?.state === 'queued' && holder.attemptCount === 0;
-  if (isWaiting && replacement === undefined) {
+  // A holder whose payload was refused may never run, so it absorbs nothing.
+  if (isWaiting && replacement === undefined && holder.failureReason !== 'payload_invalid') {
     return { survivor: holder, raise: raiseOf(holder, mostUrgent(inOrder), now), duplicates: inOrder };
   }
 
   // A holder with `while: 'active'` is never deleted, because it may have an explicit id or children.
-  const replacedHolder = isWaiting && isMergeable(holder) ? holder : undefined;
+  const replacedHolder = isWaiting && replacement !== undefined && isMergeable(holder) ? holder : undefined;
   const survivor = replacement ?? inOrder[0]!;
   const duplicates = inOrder.filter(job => job !== survivor);
   const { createdAt } = replacedHolder ?? inOrder[0]!;

@@ -123,11 +123,14 @@ export function reschedule(options: { readonly at: Micros } & DoneBy): OperatorA
 export function repair(options: Repair): OperatorAction<RepairAnswer> {
   return {
     options,
-    decide(job) {
+    decide(job, { now }) {
       refuseForeignRepair(job, options.repair);
+      // A new payload ends the wait of a refused one.
+      const isRefused = job.failureReason === 'payload_invalid' && options.repair !== undefined;
+      const due = isRefused && { failureReason: null, lastError: null, nextRunAt: Math.min(job.nextRunAt, now) };
 
       return job.state === 'queued' || job.state === 'awaiting'
-        ? { result: 'repaired', job: { ...repaired(job, options), ...changedBy(options) } }
+        ? { result: 'repaired', job: { ...repaired(job, options), ...due, ...changedBy(options) } }
         : { result: 'not_waiting' };
     },
     auditNote: (job, result) => noteOf('repair', job, result, options),

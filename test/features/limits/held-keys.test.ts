@@ -64,7 +64,8 @@ forEachStore(queue => {
 
   test('a job whose payload is invalid holds its key', async () => {
     const strict = defineJob({ ...options, schema: z.object({ key: z.literal('b') }) });
-    await enqueue('a1 a2');
+    // The lifetime ends the wait for another release at once.
+    await enqueue('a1 a2', defineJob<Keyed>()({ ...options, retry: { lifetime: 0 } }));
 
     await run(() => {}, strict);
 

@@ -104,10 +104,12 @@ forEachStore(world => {
       await until(async () =>
         (await world.jobs.admin.executors()).some(({ problems }) => problems?.[0]?.code === 'workflow_unknown'),
       );
-      expect((await world.jobs.attempts('j'))[1]!.progressMessage).toContain('Waiting for a release');
+      if (!('schema' in changed)) {
+        expect((await world.jobs.attempts('j'))[1]!.progressMessage).toContain('Waiting for a release');
+      }
       expect(await world.jobs.whyWaiting('j')).toMatchObject({
         reason: 'due_later',
-        problem: 'workflow_unknown',
+        problem: 'schema' in changed ? 'payload_refused' : 'workflow_unknown',
         text: expect.stringContaining('Deploy a release'),
       });
       await world.stop();

@@ -156,13 +156,13 @@ forEachDriver(driver => {
     expect(await app.jobs.get('p1:send')).toMatchObject({ state: 'succeeded', attemptCount: 2 });
   });
 
-  test('a schema that decrypts fails the job at once if the key is missing', async () => {
+  test('a schema that decrypts refuses the payload if the key is missing', async () => {
     const schema = z.object({ account: z.string().transform(text => decrypt(text, 'payout:p1')) });
     await app.jobs.submit(rotated.createPayout('p1', account));
 
     await runHandlers(app.jobs.handler(defineJob({ name: 'payout.send', schema }), () => {}));
 
-    expect(await app.jobs.get('p1:send')).toMatchObject({ state: 'failed', failureReason: 'payload_invalid' });
+    expect(await app.jobs.get('p1:send')).toMatchObject({ state: 'queued', failureReason: 'payload_invalid' });
   });
 
   test("a failure job, its copy and a schedule's job can decrypt the payload", async () => {

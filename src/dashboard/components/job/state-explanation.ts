@@ -89,8 +89,12 @@ export function stateExplanation(
 
 /** For a job that is suspended in a sleep, or waits for a signal, a batch, a step's retry or a release: what it waits for. Otherwise null. */
 export function waitExplanation(found: WhyWaiting | null, { all, redactor }: StepList, now: Date): Content {
+  if (found?.reason === 'due_later' && found.problem === 'payload_refused') {
+    return html`The deployed schema refuses the job’s payload. Deploy a release that accepts it, or repair or cancel the
+    job. It is tried again ${age(found.dueAt, now)}.`;
+  }
   if (found?.reason === 'due_later' && found.problem !== undefined) {
-    return html`The job’s stored steps or payload don’t fit the deployed code. Deploy a release that knows this
+    return html`The job’s stored steps or signals don’t fit the deployed code. Deploy a release that knows this
     workflow, or cancel the job. It is tried again ${age(found.dueAt, now)}.`;
   }
   if (found?.reason === 'due_later' && found.retriedStep !== undefined) {

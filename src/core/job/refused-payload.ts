@@ -1,0 +1,44 @@
+import { dateOf, microsOf, microsOfMs, type Micros } from '../basics/clock.ts';
+import { errorText, maxErrorBytes } from '../basics/error-text.ts';
+import { cutToBytes } from '../basics/text.ts';
+import type { Attempt } from '../contracts/attempt.ts';
+import { expiryOf } from './expiry.ts';
+import type { JobSnapshot } from './snapshot.ts';
+import { hasSteps } from './steps.ts';
+
+/** The wait of a job for a process whose schema accepts its payload. */
+export interface PayloadWait {
+  /** The first refusal. */
+  readonly since: Micros;
+  /** From then on, a refusal fails the job. Infinity for a workflow. */
+  readonly until: Micros;
+}
+
+const longestWait: Micros = 3_600_000_000;
+
+/** Continues the wait that is stored in the job, or begins one. */
+export function payloadWaitOf(job: JobSnapshot | null, attempt: Attempt, definition: object, now: Micros): PayloadWait {
+  const stored = job?.failureReason === 'payload_invalid' && storedWait.exec(job.lastError ?? '');
+  if (stored) {
+    const [since, until] = [stored[1], stored[2]].map(time => (time ? microsOf(new Date(time)) : Infinity));
+    return { since: since!, until: until! };
+  }
+
+  // Each try moves the due time, from which `expiresAfter` counts, so the wait must end by the original deadline.
+  const expiry = expiryOf(definition);
+  const mayExpire = expiry !== undefined && !(expiry.hasSteps && attempt.attempt > 1);
+  const expiresAt = mayExpire ? attempt.scheduledFor + microsOfMs(expiry.afterMs) : Infinity;
+  const until = hasSteps(definition) ? Infinity : Math.min(now + longestWait, attempt.retryUntil ?? Infinity);
+
+  return { since: now, until: Math.min(until, expiresAt) };
+}
+
+/** The job's `lastError`. Its last line stores the wait, because a claim keeps that column and an operator's retry clears it. */
+export function refusalText(error: unknown, { since, until }: PayloadWait): string {
+  const end = until === Infinity ? '' : ` until ${dateOf(until).toISOString()}`;
+  const line = `\nRefused since ${dateOf(since).toISOString()}; waiting for another release${end}`;
+
+  return cutToBytes(errorText(error), maxErrorBytes - line.length) + line;
+}
+
+const storedWait = /\nRefused since (\S+Z); waiting for another release(?: until (\S+Z))?$/;
