@@ -14,7 +14,7 @@ export interface LimitOptions<Payload = never> {
    * Returns the job's key, 1 to 128 characters, or null for a job without limits. Keys are shared by all scopes and
    * definitions, and take turns: for a key per tenant, include the `scope`. A job keeps the key that it got at `create`. With `ordered`, the executor calls the
    * function again, only to warn if it now returns another key.
-   * @default one key for the whole definition
+   * @default the definition's name, or the first name in its `from`
    */
   readonly key?: (payload: Payload, job: { readonly scope: string }) => string | null;
   /** The maximum number of running jobs of a key. @default no limit */

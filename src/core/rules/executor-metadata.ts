@@ -10,6 +10,7 @@ import {
   checkedOnInterrupt,
   checkedPriority,
 } from '../job/option-checks.ts';
+import { keyNameOf } from '../job/key-name.ts';
 import { checkedConcurrency, checkedRate, limitOf, type Limit } from '../job/limit.ts';
 import { retentionOf, type RetentionMs } from '../job/retention.ts';
 import { readStored } from '../job/stored-fields.ts';
@@ -36,6 +37,8 @@ export type ExecutorMetadata = {
   readonly cancelJobs?: readonly StoredFailureJob[];
   /** `of` is the position in `definitions` of the one with this `limit`. */
   readonly limits?: ReadonlyArray<Limit & { readonly of: number }>;
+  /** `of` is the position in `definitions` of one whose keys derive from another name (see `keyNameOf`). */
+  readonly keyNames?: ReadonlyArray<{ readonly of: number; readonly name: string }>;
   /** The positions in `definitions` of batch handlers without `onInterrupt`, whose interrupted jobs are requeued. */
   readonly requeued?: readonly number[];
   /** The ids of the recurring jobs that its handlers declare. */
@@ -70,7 +73,7 @@ export function servedKeys(definitions: readonly DefinitionKey[], converted: rea
 export function definitionsMetadata(
   definitions: readonly DefinitionKey[],
   converted: readonly ServedKey[] = [],
-): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'cancelJobs' | 'limits' | 'retentions'> {
+): Pick<ExecutorMetadata, 'definitions' | 'failureJobs' | 'cancelJobs' | 'limits' | 'keyNames' | 'retentions'> {
   const served = servedKeys(definitions, converted);
   const failureJobs = storedFailureJobs(served, failureJobOptionsOf);
   const cancelJobs = storedFailureJobs(served, cancelJobOptionsOf);
@@ -78,6 +81,10 @@ export function definitionsMetadata(
   const limits = served.flatMap(({ definition }, of) => {
     const limit = limitOf(definition);
     return limit === undefined ? [] : [{ ...limit, of }];
+  });
+  const keyNames = definitions.flatMap((definition, of) => {
+    const name = keyNameOf(definition);
+    return name === definition.name ? [] : [{ of, name }];
   });
 
   return {
@@ -89,6 +96,7 @@ export function definitionsMetadata(
     ...(failureJobs.length > 0 && { failureJobs }),
     ...(cancelJobs.length > 0 && { cancelJobs }),
     ...(limits.length > 0 && { limits }),
+    ...(keyNames.length > 0 && { keyNames }),
     ...(retentions.length > 0 && { retentions }),
   };
 }
@@ -219,6 +227,19 @@ function limitsIn(metadata: unknown): Array<DefinitionKey & { readonly limit: Li
       ordered: ordered === true,
     },
   }));
+}
+
+/** The names of the executors' own definitions, each with the name that its keys derive from. Never throws. */
+export function storedKeyNames(metadataTexts: readonly unknown[]): Array<{ name: string; keyName: string }> {
+  return metadataTexts.flatMap(text => readStored(text, keyNamesIn) ?? []);
+}
+
+function keyNamesIn(metadata: unknown): ReturnType<typeof storedKeyNames> {
+  const { definitions, keyNames = [] } = metadata as ExecutorMetadata;
+
+  return definitions.flatMap(({ name, isConverted }, at) => {
+    return isConverted ? [] : { name, keyName: keyNames.find(({ of }) => of === at)?.name ?? name };
+  });
 }
 
 /** Names and versions contain no NUL, so the key is unambiguous. */
