@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { mock } from 'node:test';
+import { RunningParts } from '../../src/core/loops/running-parts.ts';
 import { nextTurn } from '../../src/core/loops/waiting.ts';
 import { defineJob, jobEntities, Jobs, transactionalBatch } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
@@ -102,4 +103,20 @@ describe.each(['Jobs', 'MemoryJobs'])('%s.stop()', kind => {
     await jobs.cancel('b');
     expect(await later).toMatchObject({ state: 'cancelled' });
   });
+});
+
+test('consumers and relays stop 15 s after the executors have begun to, even if a job still runs', async () => {
+  const [parts, job, stopped] = [new RunningParts(new Log()), latch(), [] as string[]];
+  parts.add({ isExecutor: false, stop: async () => void stopped.push('consumer') });
+  parts.add({ isExecutor: true, stop: () => (stopped.push('executor'), job.opened) });
+  const stoppedAfter = async (ms: number) => (mock.timers.tick(ms), await nextTurn(), [...stopped]);
+
+  mock.timers.enable({ apis: ['setTimeout'] });
+  const done = parts.stop();
+  const seen = [await stoppedAfter(14_999), await stoppedAfter(1)];
+  mock.timers.reset();
+  job.open();
+  await done;
+
+  expect(seen).toEqual([['executor'], ['executor', 'consumer']]);
 });

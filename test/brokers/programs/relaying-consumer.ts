@@ -13,13 +13,12 @@ const broker = brokerAt(url);
 
 const message = { id: `${queue}-relayed`, name: 'relayed', version: '1', content: '{}' };
 await jobs.unitOfWork.execute(async ({ outbox }) => void outbox.add(message, { destination: `order.${queue}` }));
-const relay = jobs.relay({ transport: broker });
-await relay.start();
-const consumer = await broker.consume(jobs, sourceAt(url, queue) as never, async () => {
+await jobs.relay({ transport: broker }).start();
+await broker.consume(jobs, sourceAt(url, queue) as never, async () => {
   console.log('running');
   await signalled;
 });
 
 await signalled;
-await Promise.all([relay.stop(), consumer.stop()]);
+await jobs.stop();
 await orm.close();
