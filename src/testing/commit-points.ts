@@ -68,8 +68,8 @@ function wrapJobs(jobs: Record<string, object>, bench: TestBench<never>): void {
     jobs.outbox = Object.freeze(wrap({ ...jobs.outbox }, ['addAndFlush'], enqueuing));
   }
 
-  const poll = Reflect.get(jobs, jobPoll) as JobPoll | undefined;
-  wrap(poll ?? {}, ['next'], call => observerOf(bench)?.beforePoll().then(call) ?? call());
+  const poll = Reflect.get(jobs, jobPoll) as JobPoll;
+  wrap(poll, ['next'], call => observerOf(bench)?.beforePoll().then(call) ?? call());
 }
 
 function wrapManagers(prototype: object): void {

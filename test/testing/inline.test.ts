@@ -107,6 +107,21 @@ forEachDriver(driver => {
     expect(shop.ran).toHaveLength(16);
   });
 
+  test("a request waits for its job when another request's drain has claimed it", async () => {
+    const done: string[] = [];
+    inline(async label => {
+      for (let turn = 0; label === 'slow' && turn < 200; turn++) await new Promise(setImmediate);
+      done.push(label);
+    });
+
+    const request = async (label: string, priority: number) => {
+      await shop.jobs.submit(step.create({ label }, { priority }));
+      return done.includes(label);
+    };
+
+    expect(await Promise.all([request('slow', 0), request('urgent', 1)])).toEqual([true, true]);
+  });
+
   test('a handler can wait for a job that it has submitted', async () => {
     inline(async label => {
       if (label !== 'parent') return;
