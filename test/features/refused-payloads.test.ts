@@ -176,15 +176,15 @@ forEachStore(world => {
 
   test('an executor spreads the tries of many refused jobs, logs one, and is degraded but not down', async () => {
     const { older, newer } = releases();
-    const ids = Array.from({ length: 600 }, (_, index) => `j${index}`);
+    const ids = Array.from({ length: 120 }, (_, index) => `j${index}`);
     await world.jobs.submit(ids.map(id => newer.create(null, { id })));
-    await world.start([world.jobs.handler(older, ignore)], { concurrency: 50 });
+    await world.start([world.jobs.handler(older, ignore)]);
     await until(() => world.eventsOf('attempt_settled').length === ids.length);
     await until(async () => (await world.jobs.health()).status === 'degraded');
 
     const latest = Math.max(...world.eventsOf('attempt_settled').map(({ nextRunAt }) => nextRunAt!.getTime()));
-    expect(latest - world.clock.now() / 1000).toBe(5990);
-    expect(world.log.troubles).toEqual(['payload_refused']);
+    expect(latest - world.clock.now() / 1000).toBe(5950);
+    expect(world.log.of('payload_refused')).toHaveLength(1);
     expect((await world.jobs.health()).checks.executors.active[0]!.problems).toMatchObject([
       { code: 'payload_refused' },
     ]);

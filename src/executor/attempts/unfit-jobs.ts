@@ -14,7 +14,7 @@ import { hasSteps } from '../../core/job/steps.ts';
 const shortestDelay: Micros = 5_000_000;
 const longestDelay: Micros = 600_000_000;
 /** The least time between two tries that one executor schedules, so that a backlog leaves its slots to other jobs. */
-const spacing: Micros = 10_000;
+const spacing: Micros = 50_000;
 /** How long after its due time a job that hasn't come back counts as resolved. */
 const graceMs = 60_000;
 const logEvery = microsOfMs(60_000);
