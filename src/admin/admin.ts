@@ -16,7 +16,7 @@ import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
 import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
 import type { JobDetails, JobSnapshot } from '../core/job/snapshot.ts';
-import { unservedJobs, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
+import { unknownWork, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
 import { cancelAll, type BulkAnswer, type BulkOptions } from './jobs/bulk.ts';
 import { findJobs, listPage, summed, type JobCounts, type JobPage, type PageOptions } from './jobs/job-lists.ts';
 import { checkedFilter } from './jobs/job-filter.ts';
@@ -83,7 +83,7 @@ export interface Admin {
    * @default false
    */
   executors(options?: { readonly all?: boolean }): Promise<ExecutorSnapshot[]>;
-  /** Counts queued jobs that no active executor handles, and that would therefore wait forever. */
+  /** Counts the queued jobs and the schedules that no active executor handles, and that would therefore wait forever. */
   unknown(): Promise<UnknownJobs[]>;
   /**
    * Cancels matching jobs, each as `cancel()` does. It skips dead letters unless the filter has
@@ -138,7 +138,7 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
       });
     },
     unknown: () => {
-      return withStores('admin.unknown()', ({ jobs }) => unservedJobs(jobs));
+      return withStores('admin.unknown()', ({ jobs, recurring }) => unknownWork(jobs, recurring));
     },
     cancelAll: (filter: JobFilter, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('admin.cancelAll()', async stores => {

@@ -8,7 +8,6 @@ import type { Missed, Overlap, RecurringJob, RecurringStore } from '../core/cont
 import { asOption, checkedId, checkedInteger } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
 import type { JobState } from '../core/job/states.ts';
-import { warnOfIgnoredKeep } from '../core/recurring/keep-warning.ts';
 import {
   isDeclared,
   mayBeDeclared,
@@ -73,11 +72,10 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
 
   return Object.freeze({
     upsert: (id: string, options: RecurringOptions | RecurringIntervalOptions) => {
-      return withStores('recurring.upsert()', async ({ recurring: store, logger }) => {
+      return withStores('recurring.upsert()', async ({ recurring: store }) => {
         const upsert = upsertOf(keyOf(id), options, clock.now());
         await refuseDeclared(store, [upsert]);
         await refuseAmbiguousSchedules(store, [upsert]);
-        warnOfIgnoredKeep(logger, upsert);
 
         return store.upsertRecurring(upsert);
       });
@@ -91,7 +89,6 @@ export function recurringControlOf(scope: string, withStores: WithRecurring, clo
         const upserts = Object.entries(jobs).map(([id, options]) => upsertOf(keyOf(id), options, now));
         await refuseDeclared(store, upserts);
         await refuseAmbiguousSchedules(store, upserts);
-        upserts.forEach(upsert => warnOfIgnoredKeep(logger, upsert));
 
         const removed = await store.replaceRecurring(scope, upserts);
         if (removed.length > 0) {
@@ -217,6 +214,8 @@ export interface RecurringSnapshot {
   readonly every?: string;
   /** Present if `@HandleJob` declares it. It then fires only while an executor lists its id in `schedules`. */
   readonly isDeclared?: true;
+  /** Present if the deployed definition refuses its payload. */
+  readonly isRefused?: true;
   readonly timeZone: string;
   readonly name: string;
   readonly version: string;
@@ -271,6 +270,7 @@ function recurringSnapshotOf(job: RecurringJob, now: Micros, count: number): Rec
     cron,
     ...(seconds !== null && { every: formatInterval(seconds) }),
     ...(isDeclared(job) && { isDeclared: true as const }),
+    ...(template.isRefused && { isRefused: true as const }),
     timeZone,
     name: template.name,
     version: template.version,

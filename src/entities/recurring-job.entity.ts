@@ -56,7 +56,7 @@ class DurableRecurringJob {
    * for an operator (`hold`).
    */
   onInterrupt!: 'hold' | 'requeue';
-  /** The metadata of each job, as a JSON string. */
+  /** The metadata of each job, as a JSON string. Keys that begin with `mikro-orm-jobs.` describe the schedule instead. */
   metadata!: string | null;
 
   /** The policy for occurrences that weren't fired on time; see `missedPolicies`. */

@@ -80,6 +80,8 @@ export type {
   JobTemplate,
   PutBack,
   RecurringStore,
+  RecurringChanges,
+  RecurringLane,
   RecurringUpsert,
   Resumption,
   RecurringJob as StoredRecurringJob,

@@ -149,7 +149,7 @@ export function schemas(typed: StandardSchema<string, number>, unsaid: SchemaWit
   const counted = defineJob({ name: 'a', schema: typed });
   expectType<JobDefinition<string, number, 'a'>>()(counted);
   const untyped = defineJob({ name: 'a', schema: unsaid });
-  expectType<JobDefinition<unknown, unknown, 'a'>>()(untyped);
+  expectType<unknown>()(untyped.parse(''));
   const union = defineJob({ name: 'a', schema: z.union([z.string(), z.object({ id: z.number() })]) });
   expectType<string | { id: number }>()(union.parse(''));
   const piped = defineJob({ name: 'a', schema: z.string().transform(text => text.length) });

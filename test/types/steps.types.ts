@@ -47,9 +47,9 @@ export function definitions(): void {
   expectType<readonly never[]>()(onlySignals.steps);
   expectType<string>()({} as JobResult<typeof withResultType>);
   expectType<{ orderId: string }>()({} as Payload<typeof fulfil>);
-  expectType<JobDefinition<null, null, 'e'>>()(defineJob<null>()({ name: 'e' }));
+  expectType<JobDefinition<number, number, 'e'>>()(defineJob<number>()({ name: 'e' }));
   void ([fulfil, withSchema, onlySignals, withResultType] satisfies Array<AnyDefinition & WithSteps>);
-  expectType<JobDefinition<null, null>>()({} as ReturnType<ReturnType<typeof defineJob<null>>>);
+  expectType<JobDefinition<number, number>>()({} as ReturnType<ReturnType<typeof defineJob<number>>>);
   defineJob<null>()({ name: 'f', onFailure: withSchema });
   // @ts-expect-error a list of names
   defineWorkflow<null>()({ name: 'a', steps: 'one' });

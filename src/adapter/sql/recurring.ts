@@ -1,14 +1,22 @@
 import type { Micros } from '../../core/basics/clock.ts';
-import type { PutBack, RecurringJob, RecurringUpsert, Resumption } from '../../core/contracts/recurring-store.ts';
+import type {
+  JobTemplate,
+  PutBack,
+  RecurringChanges,
+  RecurringJob,
+  RecurringUpsert,
+  Resumption,
+} from '../../core/contracts/recurring-store.ts';
 import { limitKeysOf } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { storedFieldsOf } from '../../core/job/stored-fields.ts';
-import { declaredMetadata } from '../../core/recurring/recurring-options.ts';
+import { definedOptions } from '../../core/job/stored-options.ts';
+import { declaredMetadata, isDeclared } from '../../core/recurring/recurring-options.ts';
 import { numberOrNull, snapshotColumns, type JobKeyRow, type RowKey, type SnapshotRow } from './job-row.ts';
 import { oneOf } from './conditions.ts';
 import { Raw, sql, values, type Command, type Selected, type Statement } from './statement.ts';
-import { columnsOf, namesOf, type TableRow, type TableRows } from './table-rows.ts';
+import { columnsOf, namesOf, type CountRow, type TableRow, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 const key = ['scope_hash', 'id'] as const;
@@ -53,20 +61,12 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
     name: template.name,
     version: template.version,
     payload: template.payload,
-    queue: template.queue,
-    priority: template.priority,
-    max_attempts: template.maxAttempts,
     timeout_ms: template.timeoutMs,
     retry_policy: template.retryPolicy === null ? null : JSON.stringify(template.retryPolicy),
-    lifetime_ms: template.lifetimeMs,
-    on_interrupt: template.onInterrupt,
-    metadata: template.metadata === null ? null : JSON.stringify(template.metadata),
     missed: typeof missed === 'string' ? missed : 'all',
     missed_limit: typeof missed === 'string' ? null : missed.upTo,
     overlap: job.overlap,
-    limit_key: template.limitKey ?? null,
-    failure_limit_key: template.failureLimitKey ?? null,
-    subject: template.subject ?? null,
+    ...followingColumns(job),
     updated_at: now,
   } as const;
   const identity = { scope_hash: scopeHash(job.scope), id: job.id, scope: job.scope };
@@ -96,6 +96,71 @@ export function upsertRecurring(t: Tables, job: RecurringUpsert, now: Micros): S
   });
 }
 
+/** The columns that follow the deployed definition. */
+function followingColumns(job: RecurringUpsert) {
+  const { template } = job;
+
+  return {
+    queue: template.queue,
+    priority: template.priority,
+    max_attempts: template.maxAttempts,
+    lifetime_ms: template.lifetimeMs,
+    on_interrupt: template.onInterrupt,
+    metadata: JSON.stringify(isDeclared(job) ? declaredMetadata : metadataWithFields(template)),
+    limit_key: template.limitKey ?? null,
+    failure_limit_key: template.failureLimitKey ?? null,
+    subject: template.subject ?? null,
+  };
+}
+
+/**
+ * The keys in `metadata` of the template's fields that have no column. To releases before 2.0 they are ordinary labels,
+ * which an upsert removes. Those releases recognize a declared schedule by its exact metadata, so it has none of them.
+ */
+const [passedKey, keepKey, refusedKey] = [
+  'mikro-orm-jobs.passed',
+  'mikro-orm-jobs.keep',
+  'mikro-orm-jobs.refused',
+] as const;
+
+function metadataWithFields({ metadata, passed, keep, isRefused }: JobTemplate): object {
+  return {
+    ...metadata,
+    [passedKey]: passed?.join(),
+    [keepKey]: keep === 'everything' ? undefined : keep,
+    [refusedKey]: isRefused && 'true',
+  };
+}
+
+function fieldsInMetadata(
+  stored: JobTemplate['metadata'],
+): Pick<JobTemplate, 'metadata' | 'passed' | 'keep' | 'isRefused'> {
+  const { [passedKey]: passed, [keepKey]: keep, [refusedKey]: refused, ...metadata } = stored ?? {};
+
+  return {
+    metadata: Object.keys(metadata).length === 0 ? null : Object.freeze(metadata),
+    ...(passed !== undefined && { passed: definedOptions.filter(option => passed.split(',').includes(option)) }),
+    ...((keep === 'job' || keep === 'nothing') && { keep }),
+    ...(refused !== undefined && { isRefused: true }),
+  };
+}
+
+/** Writes the template of a recurring job that this transaction has locked. */
+export function reviseRecurring(t: Tables, job: RecurringJob, now: Micros): Command {
+  return t.syntax.update({
+    table: t.recurring,
+    key,
+    set: { ...followingColumns(job), updated_at: now },
+    where: sql`scope_hash = ${scopeHash(job.scope)} and id = ${job.id}`,
+    isOnlyCounted: true,
+  });
+}
+
+/** The function `isDeclared` as a condition. */
+const declared = sql`
+  scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)}
+`;
+
 /** Deletes the recurring jobs of a scope that aren't in `ids`, except declared schedules (`isDeclared`). */
 export function removeOtherRecurring(t: Tables, hash: string, ids: readonly string[]): Command<JobKeyRow> {
   const kept = t.syntax.rows(ids.length === 0 ? [['']] : ids.map(id => [id]));
@@ -104,9 +169,7 @@ export function removeOtherRecurring(t: Tables, hash: string, ids: readonly stri
     table: t.recurring,
     key,
     chosen: sql`select scope_hash, id from ${t.recurring} where scope_hash = ${hash} and id not in (${kept})`,
-    where: sql`
-      not (scope = '' and substr(id, 1, 9) = 'declared:' and coalesce(metadata, '') = ${JSON.stringify(declaredMetadata)})
-    `,
+    where: sql`not (${declared})`,
   });
 }
 
@@ -138,6 +201,33 @@ export function pageOfRecurring(t: Tables, [hash, id]: RowKey, limit: number): S
     where ${t.syntax.compare(key, '>', [hash, id])}
     order by scope_hash, id
     limit ${limit}
+  `;
+}
+
+/** Like `pageOfRecurring`. No index has these columns, so all pages together scan the table once. */
+export function changedRecurring(
+  t: Tables,
+  { names, since }: RecurringChanges,
+  [hash, id]: RowKey,
+  limit: number,
+): Statement<RecurringRow> {
+  return sql`
+    select ${recurringColumns} from ${t.recurring}
+    where ${t.syntax.compare(key, '>', [hash, id])} and updated_at >= ${since} ${oneOf(sql`name`, names)}
+    order by scope_hash, id
+    limit ${t.syntax.limit(limit)}
+  `;
+}
+
+export function recurringLanes(t: Tables) {
+  return sql<
+    TableRow<'recurring', 'queue' | 'name' | 'version'> & CountRow & { declared_id: string | null; refused: unknown }
+  >`
+    select queue, name, version, case when ${declared} then id end as declared_id,
+      case when metadata like ${`%"${refusedKey}":%`} then 1 else 0 end as refused, count(*) as count
+    from ${t.recurring}
+    where not paused and next_fire_at is not null
+    group by 1, 2, 3, 4, 5
   `;
 }
 
@@ -246,10 +336,11 @@ function lastJob(t: Tables): Statement {
   return sql`${ofLastJob(t, 'state')} as last_state, ${ofLastJob(t, 'id')} as last_job_id`;
 }
 
-/** A column of the newest job that the recurring job `r` has enqueued. */
+/** A column of the last job of the recurring job `r`. One that finished before the last firing had a deleted successor. */
 function ofLastJob(t: Tables, column: 'state' | 'id'): Statement {
   return sql`(
-    select j.${new Raw(column)} from ${t.job} j ${t.syntax.useIndex('durable_job_recurring')}
+    select case when j.finished_at < r.last_fire_at then null else j.${new Raw(column)} end
+    from ${t.job} j ${t.syntax.useIndex('durable_job_recurring')}
     where j.scope_hash = r.scope_hash and j.recurring_id = r.id
     ${t.syntax.inIndexOrder('j.created_at desc')} limit 1
   )`;
@@ -275,7 +366,7 @@ export function toRecurringJob(row: RecurringRow): RecurringJob {
       timeoutMs: numberOrNull(row.timeout_ms),
       retryPolicy,
       lifetimeMs: numberOrNull(row.lifetime_ms),
-      metadata,
+      ...fieldsInMetadata(metadata),
       ...limitKeysOf({ limitKey: row.limit_key, failureLimitKey: row.failure_limit_key }),
       ...(row.subject !== null && { subject: row.subject }),
     },

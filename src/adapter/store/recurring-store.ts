@@ -5,8 +5,11 @@ import type { DoneBy } from '../../core/contracts/audit-queries.ts';
 import type {
   FireAnswer,
   Firing,
+  JobTemplate,
   PutBack,
+  RecurringChanges,
   RecurringJob,
+  RecurringLane,
   RecurringStore,
   RecurringUpsert,
   Resumption,
@@ -23,6 +26,7 @@ import { hashedKey, rowKey, toSnapshot } from '../sql/job-row.ts';
 import {
   activeOfRecurring,
   busyRecurring,
+  changedRecurring,
   farthestRecurring,
   listRecurring,
   lockRecurring,
@@ -31,9 +35,11 @@ import {
   pauseRecurring,
   readRecurring,
   readRecurringWithIds,
+  recurringLanes,
   removeOtherRecurring,
   removeRecurring,
   resumeRecurring,
+  reviseRecurring,
   rewindRecurring,
   toRecurringJob,
   upsertRecurring,
@@ -108,6 +114,35 @@ export class MikroOrmRecurringStore implements RecurringStore {
     return (await searching.read(pageOfRecurring(session.tables, place, limit))).map(toRecurringJob);
   }
 
+  async changedRecurring(changes: RecurringChanges, after: JobKey | null, limit: number): Promise<RecurringJob[]> {
+    const { session } = this.#deps;
+    const place = after === null ? (['', ''] as const) : hashedKey(after);
+
+    return (await session.read(changedRecurring(session.tables, changes, place, limit))).map(toRecurringJob);
+  }
+
+  reviseRecurring(keys: readonly JobKey[], revised: (job: RecurringJob) => JobTemplate | null): Promise<number> {
+    const { dialect, session } = this.#deps;
+
+    return withIdleTimeout(session, dialect, async run => {
+      const locked = await run(dialect.lockFreeRecurring(session.tables, keys.map(hashedKey)));
+      for (const job of locked.map(toRecurringJob)) {
+        const template = revised(job);
+        if (template !== null) await run(reviseRecurring(session.tables, { ...job, template }, this.#clock.now()));
+      }
+
+      return locked.length;
+    });
+  }
+
+  async recurringLanes(): Promise<RecurringLane[]> {
+    const { session } = this.#deps;
+    return (await session.read(recurringLanes(session.tables))).map(({ queue, name, version, ...row }) => {
+      const isRefused = Number(row.refused) === 1;
+      return { queue, name, version, declaredId: row.declared_id, isRefused, count: Number(row.count) };
+    });
+  }
+
   async removeRecurring(key: JobKey, by: DoneBy = {}): Promise<boolean> {
     const { tables } = this.#deps.session;
     const write = this.#audit.write(by, () => noteOf('remove_recurring', key, 'done'));
@@ -154,7 +189,10 @@ export class MikroOrmRecurringStore implements RecurringStore {
       const won = new Map(rows.map(toRecurringJob).map(job => [keyText(job), job]));
       const made = await this.#make(
         run,
-        [...won].map(([key, job]) => [job, firings.find(firing => keyText(firing.key) === key)!.occurrences]),
+        [...won].map(([key, job]) => {
+          const { occurrences, templateOf } = firings.find(firing => keyText(firing.key) === key)!;
+          return [{ ...job, template: templateOf?.(job) ?? job.template }, occurrences];
+        }),
       );
 
       const answers = firings.map(({ key }) => {

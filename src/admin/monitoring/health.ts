@@ -41,7 +41,7 @@ export interface Health {
      */
     readonly executors: HealthCheck & { readonly active: readonly ExecutorHealth[] };
     /**
-     * `degraded` for due jobs that no executor handles, a late or stalled queue, and an ordered key that an interrupted
+     * `degraded` for due jobs or schedules that no executor handles, a late or stalled queue, and an ordered key that an interrupted
      * job holds. `limitKeys` is absent while no key is full or paused, and `heldKeys` while none is held. It has no
      * names, because health endpoints are public: see `admin.overview()`.
      */
@@ -184,6 +184,7 @@ const summaries: Readonly<
   jobs_orphaned: ['executors', 'jobs are running under an executor that is no longer active'],
   recurring_overdue: ['executors', 'a recurring job is overdue'],
   jobs_unserved: ['queues', 'some due jobs have no active executor'],
+  recurring_unserved: ['queues', 'no active executor handles the jobs of some schedules'],
   key_blocked: ['queues', 'ordered keys that an interrupted job holds: %n'],
   queue_late: ['queues', 'queues whose lag exceeds maxLag: %n'],
   queue_stalled: ['queues', 'queues with overdue jobs and idle executors: %n'],

@@ -14,13 +14,13 @@ import type {
   StuckCriteria,
 } from '../../core/contracts/messages.ts';
 import type { QueueSettings } from '../../core/contracts/queue-store.ts';
-import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
+import type { RecurringJob, RecurringLane, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { isMessagingProblem } from '../../core/events/problems.ts';
 import { temporalTypeOf } from '../../core/basics/time-mistakes.ts';
 import { checkedInstant } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
-import { serves } from '../../core/monitoring/unserved-jobs.ts';
+import { serves, unservedSchedules } from '../../core/monitoring/unserved-jobs.ts';
 import { isDeclared } from '../../core/recurring/recurring-options.ts';
 import { groupsOf, type DeadLetterGroups } from '../dead-letter-groups.ts';
 import { readKeyFacts, type KeyFacts, type LimitKeyCounts } from '../limits/key-facts.ts';
@@ -71,6 +71,7 @@ interface Facts extends Omit<Assessment, 'problems' | 'messageLagMs'>, MessageFa
   readonly isDatabaseSilent: boolean;
   readonly orphans: number;
   readonly firstDueRecurring: RecurringJob | undefined;
+  readonly scheduled: readonly RecurringLane[];
   readonly failed: DeadLetterGroups;
 }
 
@@ -134,12 +135,13 @@ export async function assess(
  *   recurring jobs or messages may grant nothing on their tables
  */
 async function readFacts(
-  { jobs, queues, limits: limitKeys, recurring, outbox, inbox, messagingProblems, databaseWatch }: ControlStores,
+  stores: ControlStores,
   unreadable: readonly string[],
   limits: Limits,
   clock: Clock,
   late?: AbortSignal,
 ): Promise<Facts> {
+  const { jobs, queues, limits: limitKeys, recurring, outbox, inbox, messagingProblems, databaseWatch } = stores;
   const { failedSince, failedJobs } = limits;
   const read = <T>(query: () => T): T => {
     late?.throwIfAborted();
@@ -166,6 +168,7 @@ async function readFacts(
   const mayBeStalled = startable.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
   const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];
   const firstDueRecurring = await readIfGranted('recurring', () => mostOverdue(recurring, executors));
+  const scheduled = (await readIfGranted('recurring', () => recurringLanesOf(stores, nowMs))) ?? [];
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
   const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
   const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
@@ -186,6 +189,7 @@ async function readFacts(
     orphans,
     justFinished,
     firstDueRecurring,
+    scheduled,
     failed,
     outbox: unsent ?? { lagMs: 0, oldestMs: 0, stopped: 0 },
     reported: messagingProblems?.current ?? [],
@@ -222,6 +226,7 @@ const rules: ReadonlyArray<(facts: Facts, limits: Limits) => Problem[]> = [
   unhealthyExecutors,
   orphanedJobs,
   unservedJobs,
+  unservedRecurring,
   overdueRecurring,
   ({ keys }) => [...keys.problems],
   lateQueues,
@@ -258,6 +263,15 @@ function unservedJobs({ lanes, executors, lag }: Facts, { maxLagMsOf }: Limits):
   const affectsHealth = unserved.some(({ queue, due }) => due > 0 && unpaused.has(queue) && maxLagMsOf(queue) === null);
 
   return unserved.length > 0 ? [{ code: 'jobs_unserved', lanes: unserved, affectsHealth }] : [];
+}
+
+/** Without any executor, as between two calls of `runUntilIdle()`, nothing shows which definitions are deployed. */
+function unservedRecurring({ scheduled, executors, settings }: Facts, { maxLagMsOf }: Limits): Problem[] {
+  const lanes = unservedSchedules(scheduled, executors).filter(({ isRefused }) => isRefused || executors.length > 0);
+  const paused = new Set(settings.filter(({ isPaused }) => isPaused).map(({ name }) => name));
+  const affectsHealth = lanes.some(({ queue }) => !paused.has(queue) && maxLagMsOf(queue) === null);
+
+  return lanes.length > 0 ? [{ code: 'recurring_unserved', lanes, affectsHealth }] : [];
 }
 
 function overdueRecurring({ firstDueRecurring, nowMs }: Facts): Problem[] {
@@ -447,4 +461,22 @@ async function mostOverdue(
       return first;
     }
   }
+}
+
+/** By the event stream, of which each `Jobs` has one. */
+const recentLanes = new WeakMap<object, { readonly atMs: number; readonly lanes: readonly RecurringLane[] }>();
+
+/** Counting schedules scans their table, so a count of more than 10,000 serves the health checks of a minute. */
+async function recurringLanesOf(
+  { recurring, events }: ControlStores,
+  nowMs: number,
+): Promise<readonly RecurringLane[]> {
+  const recent = recentLanes.get(events);
+  if (recent !== undefined && Math.abs(nowMs - recent.atMs) < 60_000) {
+    return recent.lanes;
+  }
+
+  const lanes = await recurring.recurringLanes();
+  if (lanes.reduce((sum, { count }) => sum + count, 0) > 10_000) recentLanes.set(events, { atMs: nowMs, lanes });
+  return lanes;
 }

@@ -1,13 +1,14 @@
 import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
 import type { HeldKey } from '../../core/contracts/limits.ts';
 import type { HeldMessageKeys } from '../../core/contracts/messages.ts';
+import type { UnknownJobs } from '../../core/monitoring/unserved-jobs.ts';
 import type { DeadLetterGroup } from '../dead-letter-groups.ts';
 
 /** Something that needs an operator's attention. Later versions may add codes. */
 export type Problem = ProblemDetails & {
   /**
    * Whether `health()` reports it in its `status`. False for `jobs_failed`. For `jobs_unserved` it is true only if some
-   * of the jobs are due, in a queue that isn't paused and has no `maxLag`.
+   * of the jobs are due, in a queue that isn't paused and has no `maxLag`. `recurring_unserved` needs such a queue too.
    */
   readonly affectsHealth: boolean;
 };
@@ -25,6 +26,8 @@ type ProblemDetails =
   | ({ readonly code: 'jobs_orphaned' } & Count)
   /** No active executor has a handler for these queued jobs, or takes jobs from their queue. */
   | { readonly code: 'jobs_unserved'; readonly lanes: readonly Lane[] }
+  /** No active executor handles the jobs of these unpaused schedules, or their definition refuses their payload. */
+  | { readonly code: 'recurring_unserved'; readonly lanes: readonly UnknownJobs[] }
   /** A recurring job should have fired more than a minute ago; this is the most overdue one. */
   | { readonly code: 'recurring_overdue'; readonly scope: string; readonly id: string; readonly overdueMs: number }
   /**

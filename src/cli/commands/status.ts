@@ -113,6 +113,12 @@ function findingsOf(problem: Problem, now: number): Finding[] {
     }
     case 'jobs_unserved':
       return unservedFindings(problem.lanes);
+    case 'recurring_unserved':
+      return problem.lanes.map(lane => [
+        `No executor handles ${formatCount(lane.schedules!, 'schedule')} of ${nameOf(lane)}`,
+        lane.isRefused ? 'the definition refuses the payload' : `queue ${lane.queue}`,
+        '→ recurring',
+      ]);
     case 'recurring_overdue':
       return [[`A recurring job is ${formatDuration(problem.overdueMs)} overdue`, problem.id, '→ recurring']];
     case 'queue_late':

@@ -9,7 +9,18 @@ export const unhandledJobs: Check = {
     const unknown = await jobs.admin.unknown();
 
     return unknown.map((lane): Finding => {
-      const { queue, queued, isMore } = lane;
+      const { queue, queued, isMore, schedules = 0, isRefused } = lane;
+      if (queued === 0) {
+        return {
+          level: 'risky',
+          problem: `No active executor handles ${formatCount(schedules, 'schedule')} of ${nameOf(lane)} in queue ${queue}.`,
+          remedy: [
+            isRefused
+              ? 'The definition refuses their payload: upsert them again.'
+              : 'Start an executor with this handler and queue, or remove them.',
+          ],
+        };
+      }
       return {
         level: 'broken',
         problem: `No active executor handles ${nameOf(lane)} in queue ${queue}: ${formatCount(queued, 'job', isMore)} waiting.`,

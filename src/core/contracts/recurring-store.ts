@@ -4,7 +4,7 @@ import type { JobSnapshot } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 import type { Micros } from '../basics/clock.ts';
-import type { StoredOptions } from '../job/stored-options.ts';
+import type { DefinedOption, StoredOptions } from '../job/stored-options.ts';
 
 /**
  * Whether an occurrence (a time that the cron expression matches) enqueues its job (`queue`) or is skipped (`skip`)
@@ -27,7 +27,30 @@ export type JobTemplate = Pick<
   | 'subject'
   | 'limitKey'
   | 'failureLimitKey'
->;
+  | 'keep'
+> & {
+  /**
+   * The options that the caller passed to `create()`. The others follow the deployed definition. Absent for a declared
+   * schedule, and for one that a release before 2.0 has upserted.
+   */
+  readonly passed?: readonly DefinedOption[];
+  /** Present if the deployed definition can't create a job with this payload. */
+  readonly isRefused?: true;
+};
+
+/** The unpaused recurring jobs that create jobs of one definition in one queue. */
+export interface RecurringLane extends Pick<JobTemplate, 'queue' | 'name' | 'version'> {
+  /** The id of a declared schedule, which has a lane of its own; otherwise null. */
+  readonly declaredId: string | null;
+  readonly isRefused: boolean;
+  readonly count: number;
+}
+
+/** Selects the recurring jobs with one of these job names that were upserted or revised at or after `since`. */
+export interface RecurringChanges {
+  readonly names: readonly string[];
+  readonly since: Micros;
+}
 
 /** A recurring job as it is stored. */
 export interface RecurringJob extends JobKey {
@@ -70,6 +93,8 @@ export interface Firing {
   readonly occurrences: readonly Micros[];
   /** The schedule from which `next` was computed. It is compared too, because an edit can keep `expected`. */
   readonly schedule?: Pick<RecurringJob, 'cron' | 'timeZone'>;
+  /** The template for its jobs. Call it with the locked recurring job, which an upsert may have changed. */
+  readonly templateOf?: ((job: RecurringJob) => JobTemplate) | undefined;
 }
 
 /** The result of one `Firing`. */
@@ -108,6 +133,14 @@ export interface RecurringStore {
   listRecurring(scope: string): Promise<RecurringJob[]>;
   /** Lists the recurring jobs of all scopes in a stable order, starting after `after`. */
   pageOfRecurring(after: JobKey | null, limit: number): Promise<RecurringJob[]>;
+  /** Like `pageOfRecurring`, for the selected ones. It may omit their last job. */
+  changedRecurring(changes: RecurringChanges, after: JobKey | null, limit: number): Promise<RecurringJob[]>;
+  /**
+   * Locks these recurring jobs, and gives each the template that `revised` returns for it, unless that is null. It may
+   * skip those that another transaction has locked. Returns how many it has passed to `revised`.
+   */
+  reviseRecurring(keys: readonly JobKey[], revised: (job: RecurringJob) => JobTemplate | null): Promise<number>;
+  recurringLanes(): Promise<RecurringLane[]>;
   /** Leaves the jobs that it already created. Returns false if the key is unknown. */
   removeRecurring(key: JobKey, by?: DoneBy): Promise<boolean>;
   /** A paused recurring job doesn't fire. Returns false if the key is unknown. */

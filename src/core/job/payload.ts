@@ -116,6 +116,9 @@ export function parsePayload(text: string, schema: StandardSchema | undefined, a
 function validate(text: string, schema: StandardSchema) {
   const input = parseJson(text);
   const result = resultOf(schema, input);
+  // `create()` without an argument stores null, which a schema for `void` refuses.
+  if (input === null && result?.issues !== undefined && isVoid(schema)) return { input, result: { value: undefined } };
+
   const ambiguous = result !== null && result.issues === undefined ? [] : ambiguousIntegers(text);
   if (ambiguous.length === 0) return { input, result };
 
@@ -125,6 +128,11 @@ function validate(text: string, schema: StandardSchema) {
   const isRight = second !== null && second.issues === undefined && !hasAnyOf(second.value, rounded);
 
   return isRight ? { input: withNumbers, result: second } : { input, result };
+}
+
+function isVoid(schema: StandardSchema): boolean {
+  const result = resultOf(schema, undefined);
+  return result !== null && result.issues === undefined && result.value === undefined;
 }
 
 /** Null if the schema returns a promise. Checks for `then`, because `instanceof` fails for one from another realm. */

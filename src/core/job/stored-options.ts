@@ -21,3 +21,7 @@ export const holdsByDefault = Symbol.for('mikro-orm-jobs.definition.holdsByDefau
 
 /** Marks a workflow that omits `onInterrupt`, and so hasn't declared its `job.once()` callbacks safe to repeat. */
 export const requeuesByDefault = Symbol.for('mikro-orm-jobs.definition.requeuesByDefault');
+
+/** The options whose stored value doesn't show whether it is the submission's own or its definition's. */
+export const definedOptions = ['queue', 'priority', 'maxAttempts', 'onInterrupt', 'keep', 'subject'] as const;
+export type DefinedOption = (typeof definedOptions)[number];

@@ -35,7 +35,7 @@ import type { KeysOf, LimitKeys } from './limit.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import type { StageResult } from './snapshot.ts';
 import type { OnInterrupt } from './states.ts';
-import type { StoredOptions } from './stored-options.ts';
+import { definedOptions, type DefinedOption, type StoredOptions } from './stored-options.ts';
 import { checkedSubject, type SubjectOf } from './subject.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 
@@ -144,9 +144,19 @@ export interface SubmissionDefaults<Name extends string = string> extends Stored
   readonly holdsByDefault?: boolean;
   readonly hasSteps?: boolean;
   readonly subjectOf?: SubjectOf | undefined;
+  readonly limitKeysOf?: KeysOf;
   readonly retryPolicy: ResolvedRetryPolicy | false;
 }
 
+/** The value of a submission's brand: what a schedule must know beyond its fields. */
+interface Origin {
+  readonly defaults: SubmissionDefaults;
+  readonly passed: ReadonlyArray<DefinedOption | 'scope'>;
+  /** Why a submission without a scope has no limit key. Only a schedule, which names its scope later, accepts it. */
+  readonly keyError: Error | undefined;
+}
+
+const passable = [...definedOptions, 'scope'] as const;
 const brand = Symbol.for('mikro-orm-jobs.submission');
 /** As an option, it marks an `id` that is derived from a generated one, so that no read looks for it before the insert. */
 export const generatedId = Symbol.for('mikro-orm-jobs.submission.madeId');
@@ -162,7 +172,7 @@ const notBeforeOnRead = {
     return this[notBeforeMs] === undefined ? null : new Date(this[notBeforeMs]);
   },
 };
-const noParents: readonly string[] = Object.freeze([]);
+const nothing: readonly never[] = Object.freeze([]);
 const knownOptions: ReadonlyArray<keyof SubmissionOptions | keyof Identity> = [
   'id', 'scope', 'queue', 'priority', 'maxAttempts', 'retry', 'timeout', 'onInterrupt', 'keep', 'dedupe', 'subject', 'metadata', 'after', 'trace', 'notBefore', 'delay',
 ]; // prettier-ignore
@@ -201,7 +211,7 @@ export function createSubmission<Name extends string>(
     lifetimeMs: effectiveRetry === false ? null : effectiveRetry.lifetimeMs,
     uniqueKey: null,
     metadata: metadata === undefined ? null : checkedMetadata(metadata),
-    after: after === undefined ? noParents : checkedParents(key, after),
+    after: after === undefined ? nothing : checkedParents(key, after),
     trace: trace === undefined ? null : traceContextOf(trace),
   };
 
@@ -219,13 +229,20 @@ export function createSubmission<Name extends string>(
     const dedupe = checkedDedupe(options.dedupe, submission, id !== undefined, defaults);
     Object.assign(submission, { dedupe });
   }
-  Object.assign(submission, keysOf?.(submission));
+  const passed = given === undefined ? nothing : passable.filter(option => options[option] !== undefined);
+  let keyError;
+  try {
+    Object.assign(submission, keysOf?.(submission));
+  } catch (error) {
+    if (scope !== '' || 'scope' in options || !hasKeysInAScope(submission, defaults)) throw error;
+    keyError = error as Error;
+  }
   const subject = options.subject === undefined ? defaults.subjectOf?.(payload) : checkedSubject(options.subject);
   if (typeof subject === 'string') {
     Object.assign(submission, { subject });
   }
   Object.defineProperty(submission, 'notBefore', notBeforeOnRead);
-  Object.defineProperty(submission, brand, { value: true });
+  Object.defineProperty(submission, brand, { value: { defaults, passed, keyError } satisfies Origin });
   if (notBefore !== null) {
     Object.defineProperty(submission, notBeforeMs, { value: notBefore });
   }
@@ -239,6 +256,34 @@ export function createSubmission<Name extends string>(
   }
 
   return Object.freeze(submission) as Submission<Name>;
+}
+
+function hasKeysInAScope(submission: Omit<Submission, 'notBefore'>, { limitKeysOf }: SubmissionDefaults): boolean {
+  try {
+    return limitKeysOf?.({ ...submission, scope: 'tenant' }) !== undefined;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * The fields of a submission as a schedule in `scope` stores them: with that scope, unless its caller named one.
+ * The default scope isn't given, because a tenant's handler may have forgotten to name the schedule's.
+ *
+ * @throws InvalidSubmissionError
+ */
+export function inScope(value: unknown, scope: string): Submission & { readonly passed: readonly DefinedOption[] } {
+  const { defaults, passed } = originOf(value);
+  const submission = value as Submission;
+  const template = {
+    ...submission,
+    ...(!passed.includes('scope') && scope !== '' && { scope }),
+    // An `id` would keep the job, but a schedule ignores it.
+    ...(!passed.includes('keep') && { keep: defaults.keep }),
+    passed: passed.filter(option => option !== 'scope'),
+  };
+
+  return { ...template, ...defaults.limitKeysOf?.(template) };
 }
 
 /** Returns the submission with its `delay`, if it has one, counted from `now`. */
@@ -273,6 +318,13 @@ export function withField<Field extends keyof Submission>(
 
 /** @throws InvalidSubmissionError unless the value was created by a job definition */
 export function checkedSubmission(value: unknown): Submission {
+  const { keyError } = originOf(value);
+  if (keyError !== undefined) throw keyError;
+
+  return value as Submission;
+}
+
+function originOf(value: unknown): Origin {
   if (typeof value !== 'object' || value === null || !Object.hasOwn(value, brand)) {
     const advice = ['id', 'name', 'content'].every(field => Object.hasOwn(Object(value) as object, field))
       ? 'Pass a message to `outbox.add()` or `outbox.addAndFlush()`.'
@@ -282,7 +334,7 @@ export function checkedSubmission(value: unknown): Submission {
     });
   }
 
-  return value as unknown as Submission;
+  return Reflect.get(value, brand) as Origin;
 }
 
 function checkedOptions(options: SubmissionOptions & Identity): SubmissionOptions & Identity {

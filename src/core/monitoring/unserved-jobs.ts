@@ -1,7 +1,8 @@
+import type { RecurringLane, RecurringStore } from '../contracts/recurring-store.ts';
 import type { Store } from '../contracts/store.ts';
 import type { ExecutorSnapshot, Lane } from '../contracts/job-queries.ts';
 
-/** Queued jobs that no active executor handles, because of their definition or queue. */
+/** Queued jobs and schedules that no active executor handles, because of their definition or queue. */
 export interface UnknownJobs {
   readonly queue: string;
   readonly name: string;
@@ -10,6 +11,10 @@ export interface UnknownJobs {
   readonly queued: number;
   /** True if counting stopped early because there are thousands of jobs. Otherwise absent, and `queued` is exact. */
   readonly isMore?: boolean;
+  /** The number of unpaused schedules that create such jobs. Absent if there are none. */
+  readonly schedules?: number;
+  /** Present if the definition has refused the payloads of these schedules. */
+  readonly isRefused?: true;
 }
 
 type Queries = Pick<Store, 'counts' | 'executors' | 'lanes'>;
@@ -25,6 +30,50 @@ export async function unservedJobs(
   };
 
   return (await queuedJobs(store, isUnserved)).filter(isUnserved);
+}
+
+/** `unservedJobs`, together with the schedules. */
+export async function unknownWork(
+  store: Queries,
+  recurring: Pick<RecurringStore, 'recurringLanes'>,
+): Promise<UnknownJobs[]> {
+  const executors = await store.executors({ onlyActive: true, skipsRunning: true });
+  const isUnserved = (lane: LaneName) => !executors.some(executor => serves(executor, lane));
+  const jobs = (await queuedJobs(store, isUnserved)).filter(isUnserved);
+  const byLane = Map.groupBy([...unservedSchedules(await recurring.recurringLanes(), executors), ...jobs], laneText);
+
+  return Array.from(byLane.values(), ([first, second]) => ({ ...first!, ...second }));
+}
+
+/** Leaves out a declared schedule that no executor declares: its decorator was deleted, so it doesn't fire. */
+export function unservedSchedules(
+  lanes: readonly RecurringLane[],
+  executors: readonly ExecutorSnapshot[],
+): UnknownJobs[] {
+  const declaredIds = new Set(executors.flatMap(({ schedules = [] }) => schedules));
+  const isServed = (lane: LaneName) => executors.some(executor => serves(executor, lane));
+  const unserved = lanes
+    .filter(({ declaredId }) => declaredId === null || declaredIds.has(declaredId))
+    .filter(lane => lane.isRefused || !isServed(lane));
+
+  return Array.from(Map.groupBy(unserved, laneText).values(), same => {
+    const { queue, name, version } = same[0]!;
+    const schedules = same.reduce((sum, { count }) => sum + count, 0);
+    return {
+      queue,
+      name,
+      version,
+      queued: 0,
+      schedules,
+      ...(same.every(lane => lane.isRefused) && { isRefused: true as const }),
+    };
+  });
+}
+
+type LaneName = Pick<Lane, 'queue' | 'name' | 'version'>;
+
+function laneText({ queue, name, version }: LaneName): string {
+  return JSON.stringify([queue, name, version]);
 }
 
 /** Whether an executor takes jobs of this definition from this queue. */

@@ -3,10 +3,11 @@ import { InvalidOptionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import type { Micros } from '../basics/clock.ts';
-import type { Missed, Overlap, RecurringUpsert } from '../contracts/recurring-store.ts';
+import type { JobTemplate, Missed, Overlap, RecurringUpsert } from '../contracts/recurring-store.ts';
 import type { AnyDefinition } from '../job/definition.ts';
+import { keyNameOf } from '../job/key-name.ts';
 import { scopeHash } from '../job/option-checks.ts';
-import { checkedSubmission, type Submission } from '../job/submission.ts';
+import { inScope, type Submission } from '../job/submission.ts';
 import { checkedMissed, expandCron, Schedule, storedInterval } from './schedule.ts';
 import { refuseMissingValue } from '../job/missing-id.ts';
 
@@ -33,8 +34,8 @@ export interface RecurringOptions {
    */
   readonly overlap?: Overlap;
   /**
-   * The template for each job: a submission with the payload, queue and other options. Its id is ignored, and so
-   * is `keep`, with a warning. It can't have a due time, `dedupe` or parents.
+   * The template for each job. The payload and the options passed to `create()` stay, and the other options follow the
+   * deployed definition. It gets the schedule's scope, its id is ignored, and it can't have a due time, `dedupe` or parents.
    */
   readonly job: Submission;
 }
@@ -89,10 +90,14 @@ function cronOf({ cron, every, timeZone }: RecurringOptions | RecurringIntervalO
   return storedInterval(every);
 }
 
-function checkedTemplate(scope: string, job: Submission): Submission {
-  const template = checkedSubmission(job);
+function checkedTemplate(scope: string, job: Submission): JobTemplate {
+  const template = inScope(job, scope);
   if (template.scope !== scope) {
-    throw new InvalidOptionError('job.scope', `be '${scope}', the scope of the recurring job`, template.scope);
+    throw new InvalidOptionError(
+      'job.scope',
+      `be omitted or '${scope}', the scope of the recurring job`,
+      template.scope,
+    );
   }
   if (template.dedupe !== undefined || template.notBefore !== null || template.after.length > 0) {
     throw new InvalidOptionError(
@@ -122,16 +127,37 @@ export const declaredMetadata = Object.freeze({ declaredBy: '@HandleJob' });
 /** A global symbol, so that the ESM and CommonJS copies of this package see each other's schedules. */
 const scheduleKey = Symbol.for('mikro-orm-jobs.schedule');
 
-/** @throws InvalidOptionError, InvalidSubmissionError for an invalid option or payload */
+/**
+ * The id stays across a rename. Otherwise two releases that run side by side would each fire a schedule.
+ *
+ * @throws InvalidOptionError, InvalidSubmissionError for an invalid option or payload
+ */
 export function declaredSchedule(
   definition: AnyDefinition,
   payload: unknown,
   options: object,
   now: Micros,
 ): DeclaredSchedule {
-  const job = definition.create(payload, { scope: '', metadata: declaredMetadata });
+  const job = definition.create(payload === undefined ? emptyPayloadOf(definition) : payload, {
+    scope: '',
+    metadata: declaredMetadata,
+  });
 
-  return upsertOf({ scope: '', id: idFor(definition.name) }, { ...options, job } as RecurringOptions, now);
+  return upsertOf({ scope: '', id: idFor(keyNameOf(definition)) }, { ...options, job } as RecurringOptions, now);
+}
+
+/** Without a schema, nothing tells a type whose fields are all optional from `null`, and only the former needs its value. */
+function emptyPayloadOf(definition: AnyDefinition): object | null {
+  const accepts = (json: string) => {
+    try {
+      definition.parse(json);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+
+  return accepts('{}') || !accepts('null') ? {} : null;
 }
 
 /** Whether a declared schedule could have this key. */

@@ -42,15 +42,19 @@ function unservedTable(unserved: readonly UnknownJobs[], executors: readonly Exe
         { label: 'Queue', cell: ({ queue }) => untrustedText(queue) },
         { label: 'Waiting', kind: 'small', cell: ({ queue, name, queued, isMore }) =>
           html`<a href="${linkTo({ page: 'jobs', view: 'waiting', queue, name })}">${jobsText(queued, isMore)}</a>` },
+        { label: 'Schedules', kind: 'small', cell: ({ schedules = 0 }) => numberText(schedules) },
         { label: 'How to fix', kind: 'wide', cell: jobs => fixText(jobs, executors) },
       ],
     })}
   </section>`; // prettier-ignore
 }
 
-function fixText({ name, version, queue }: UnknownJobs, executors: readonly ExecutorSnapshot[]): Content {
+function fixText({ name, version, queue, isRefused }: UnknownJobs, executors: readonly ExecutorSnapshot[]): Content {
   if (executors.length === 0) {
     return 'No executor is active. Start one.';
+  }
+  if (isRefused) {
+    return 'The definition refuses the payload of these schedules: upsert them again.';
   }
   const others = executors
     .flatMap(({ definitions }) => definitions ?? [])

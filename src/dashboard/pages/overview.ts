@@ -231,6 +231,14 @@ function alertsForProblem(
     }
     case 'jobs_unserved':
       return unhandledJobAlerts(problem.lanes, executors);
+    case 'recurring_unserved':
+      return problem.lanes.slice(0, 3).map(({ name, version }) => {
+        return alert(
+          'warn',
+          html`No executor handles schedules of ${untrustedText(`${name}@${version}`)}.`,
+          toExecutors,
+        );
+      });
     case 'recurring_overdue': {
       const text = html`Recurring job ${untrustedText(problem.id)} is ${duration(problem.overdueMs)} overdue.`;
       return [alert('bad', text, linkTo({ page: 'recurring' }))];

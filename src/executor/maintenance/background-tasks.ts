@@ -7,7 +7,6 @@ import type { IdempotencyStore } from '../../core/contracts/idempotency-store.ts
 import type { ExecutorLoop } from '../../core/events/events.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { Problems } from '../../core/events/problems.ts';
-import type { DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import type { AttemptStatistics } from './attempt-statistics.ts';
 import { ClockCheck } from './clock-check.ts';
 import { DeclaredSchedules, pruneUndeclared, ScheduleRepair } from './declared-schedules.ts';
@@ -16,6 +15,7 @@ import { Maintenance, type MaintenancePart, type TaskProgress } from './maintena
 import { MemberSweep, MergeSweep, resolveAwaiting, turnsPerSweep } from './sweeps.ts';
 import { AuxiliaryPruner, Pruner, type AuxiliaryPrunerParts } from './pruner.ts';
 import { recoverLapsed } from './recovery.ts';
+import { ScheduleRefresh, type ScheduleRefreshParts } from './schedule-refresh.ts';
 import { Scheduler } from './scheduler.ts';
 import type { UnknownAttempts } from './unknown-attempts.ts';
 import { UnservedWarning } from './unserved-warning.ts';
@@ -29,7 +29,7 @@ interface BackgroundTasksParts {
   readonly idempotency: IdempotencyStore;
   readonly options: ResolvedExecutorOptions;
   readonly lease: Pick<LeaseKeeper, 'isOverdue' | 'executorId'>;
-  readonly handlers: { readonly schedules: readonly DeclaredSchedule[] } & AuxiliaryPrunerParts['handlers'];
+  readonly handlers: ScheduleRefreshParts['handlers'] & AuxiliaryPrunerParts['handlers'];
   readonly unknown: Pick<UnknownAttempts, 'poll'>;
   readonly statistics: Pick<AttemptStatistics, 'flushIfDue'>;
   readonly clock: Clock;
@@ -62,6 +62,7 @@ export class BackgroundTasks {
   readonly unserved: UnservedWarning;
   readonly scheduler: Scheduler;
   readonly maintenance: Maintenance;
+  readonly #refresh: ScheduleRefresh;
   readonly #parts: BackgroundTasksParts;
   readonly #stopping: AbortSignal;
 
@@ -73,10 +74,12 @@ export class BackgroundTasks {
     this.scheduleRepair = new ScheduleRepair({ ...parts, clockSkewMs });
     this.unserved = new UnservedWarning({ ...parts, graceMs: maintenanceIntervalMs / 3 });
     const declared = new DeclaredSchedules(parts.handlers.schedules, parts);
+    this.#refresh = new ScheduleRefresh(parts);
     this.scheduler = new Scheduler({
       ...parts,
       store: parts.recurring,
       declared,
+      templateOf: this.#refresh.templateOf,
       intervalMs: 2 * maintenanceIntervalMs,
     });
     this.maintenance = new Maintenance(this.#steps(), maintenanceIntervalMs, parts.events, parts.problems);
@@ -87,18 +90,18 @@ export class BackgroundTasks {
     await Promise.all([this.maintenance.run(this.#stopping), this.scheduler.run(this.#stopping)]);
   }
 
-  /** Instead of `run()`: runs every task once, except pruning, and fires the due recurring jobs. Never rejects. */
+  /** Instead of `run()`: runs the tasks that due jobs may depend on, and fires the due recurring jobs. Never rejects. */
   async catchUp(): Promise<void> {
-    await this.maintenance.runOnce(name => !isPruning(name), this.#stopping);
+    await this.maintenance.runOnce(name => !canWait(name), this.#stopping);
     await this.scheduler.fireOnce(this.#stopping);
   }
 
   /**
-   * Instead of `run()`: prunes once. If the executor is stopping, it still prunes one batch of each kind, because runs
+   * Instead of `run()`: prunes and refreshes schedules once. If the executor is stopping, it still prunes one batch of each kind, because runs
    * that always end by their timeout would otherwise never prune. Never rejects.
    */
   prune(): Promise<void> {
-    return this.maintenance.runOnce(isPruning, this.#stopping);
+    return this.maintenance.runOnce(canWait, this.#stopping);
   }
 
   #steps(): MaintenancePart[] {
@@ -125,6 +128,11 @@ export class BackgroundTasks {
       { name: 'prune_history', every: 240, run: mayContinue => auxiliaryPruner.pruneHistory(mayContinue) },
       { name: 'statistics', every: 1, run: () => statistics.flushIfDue() },
       { name: 'unserved', every: 1, run: () => this.unserved.run() },
+      {
+        name: 'refresh_schedules',
+        every: 1,
+        run: mayContinue => this.#refresh.run(mayContinue, this.scheduler.isEmpty),
+      },
     ];
   }
 
@@ -160,6 +168,6 @@ export class BackgroundTasks {
   }
 }
 
-function isPruning(name: ExecutorLoop): boolean {
-  return name.startsWith('prune');
+function canWait(name: ExecutorLoop): boolean {
+  return name.startsWith('prune') || name === 'refresh_schedules';
 }

@@ -1,31 +1,19 @@
 import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
 import type { Logger } from '../../core/basics/logger.ts';
-import { compareTexts } from '../../core/basics/text.ts';
-import type { Store } from '../../core/contracts/store.ts';
-import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import { storedOptionsOf } from '../../core/job/stored-options.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import type { ClockCheck } from './clock-check.ts';
+import { ownedBy, type ScheduleRefreshParts } from './schedule-refresh.ts';
 
 /** How long a declared schedule that no executor fires is kept, with its history, for a rollback. */
 const keptOverdue: Micros = microsOfMs(30 * 86_400_000);
 
-interface DeclaredSchedulesParts {
-  readonly recurring: RecurringStore;
-  /** Lists the other executors. Without it, this one always writes. */
-  readonly store?: Pick<Store, 'executors'>;
-  readonly lease?: { readonly executorId: string };
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+type DeclaredSchedulesParts = Omit<ScheduleRefreshParts, 'handlers'>;
 
-/**
- * Stores the schedules that an executor's handlers declare. Of the active executors that declare one, only the most
- * recently started writes it, so that two releases that run side by side don't overwrite each other.
- */
+/** Stores the schedules that an executor's handlers declare. */
 export class DeclaredSchedules {
   readonly ids: readonly string[];
   readonly #schedules: readonly DeclaredSchedule[];
@@ -44,7 +32,9 @@ export class DeclaredSchedules {
     const keep = (error: unknown) => void errors.push(error);
 
     try {
-      const schedules = await this.#ownSchedules();
+      const schedules = await ownedBy(this.#parts, this.#schedules, (executor, { id }) => {
+        return executor.schedules?.includes(id) ?? false;
+      });
       const stored = new Map((await this.#read(schedules)).map(job => [job.id, job]));
       for (const schedule of schedules) {
         await this.#writeIfChanged(schedule, stored.get(schedule.id) ?? null).catch(keep);
@@ -53,20 +43,6 @@ export class DeclaredSchedules {
       keep(error);
     }
     return errors;
-  }
-
-  async #ownSchedules(): Promise<readonly DeclaredSchedule[]> {
-    const { store, lease } = this.#parts;
-    if (this.#schedules.length === 0) {
-      return [];
-    }
-
-    const active = (await store?.executors({ onlyActive: true, skipsRunning: true })) ?? [];
-    const executors = [...active].sort(newestFirst);
-    return this.#schedules.filter(({ id }) => {
-      const newest = executors.find(({ schedules }) => schedules?.includes(id));
-      return newest === undefined || newest.id === lease?.executorId;
-    });
   }
 
   async #read(schedules: readonly DeclaredSchedule[]): Promise<RecurringJob[]> {
@@ -121,10 +97,6 @@ export async function pruneUndeclared(due: readonly RecurringJob[], parts: Prune
 
 function isAbandoned(job: RecurringJob, now: Micros): boolean {
   return isDeclared(job) && !job.isPaused && job.nextFireAt !== null && job.nextFireAt <= now - keptOverdue;
-}
-
-function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {
-  return b.startedAt.getTime() - a.startedAt.getTime() || compareTexts(a.id, b.id);
 }
 
 /** The settings that a decorator and its definition determine, in a form that can be compared. */

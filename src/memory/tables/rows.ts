@@ -191,7 +191,10 @@ export function executorSnapshotOf(executor: StoredExecutor, running: number): E
 }
 
 /** The row of a recurring job, deeply frozen. */
-export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'> & { readonly createdAt: Micros };
+export type StoredRecurringJob = Omit<RecurringJob, 'lastState' | 'lastJobId'> & {
+  readonly createdAt: Micros;
+  readonly updatedAt: Micros;
+};
 
 /**
  * Merges an upsert into the stored row. Keeps `lastFireAt` and `isPaused`, and also `nextFireAt` unless cron or time
@@ -210,6 +213,7 @@ export function upserted(
     scope,
     id,
     createdAt: stored?.createdAt ?? now,
+    updatedAt: now,
     cron,
     timeZone,
     template: templateOf(job.template, scope),
@@ -229,13 +233,15 @@ export function hasSchedule(
 }
 
 /** @param last the newest job that the recurring job has enqueued */
-export function recurringJobOf(stored: StoredRecurringJob, last: StoredJob | undefined): RecurringJob {
+export function recurringJobOf(stored: StoredRecurringJob, newest: StoredJob | undefined): RecurringJob {
+  const last = (newest?.finishedAt ?? Infinity) < (stored.lastFireAt ?? 0) ? undefined : newest;
   return Object.freeze({ ...stored, lastState: last?.state ?? null, lastJobId: last?.id ?? null });
 }
 
 /** Copies the template without per-job fields, because the caller may pass a whole submission. */
 function templateOf(template: JobTemplate, scope: string): JobTemplate {
   const { name, version, payload, timeoutMs, lifetimeMs, retryPolicy, metadata } = template;
+  const { keep = 'everything', passed, isRefused } = template;
 
   return Object.freeze({
     scope,
@@ -249,6 +255,9 @@ function templateOf(template: JobTemplate, scope: string): JobTemplate {
     metadata: metadata === null ? null : Object.freeze({ ...metadata }),
     ...limitKeysOf(template),
     ...(template.subject !== undefined && { subject: template.subject }),
+    ...(keep !== 'everything' && { keep }),
+    ...(passed !== undefined && { passed }),
+    ...(isRefused && { isRefused }),
   });
 }
 

@@ -86,7 +86,8 @@ forEachDriver(driver => {
         const { recurring } = host().jobs.scope('acme').in(em);
         await recurring.upsert('digest', { every: '1h', job: digest.create(null, { scope: 'acme' }) });
 
-        await expect(recurring.upsert('other', daily)).rejects.toMatchObject({ option: 'job.scope' });
+        const job = digest.create(null, { scope: '' });
+        await expect(recurring.upsert('other', { ...daily, job })).rejects.toMatchObject({ option: 'job.scope' });
         expect(Object.keys(recurring)).toEqual(['upsert', 'remove']);
       });
 

@@ -254,6 +254,13 @@ export async function advanceRecurring(
   return won.map(advance => locked.get(rowKey(advance))!);
 }
 
+export function lockFreeRecurring(t: Tables, keys: readonly RowKey[]): Statement<RecurringRow> {
+  return sql`
+    select ${recurringColumns} from ${t.recurring} ${byPrimaryKey}
+    where ${hasKey(['scope_hash', 'id'], keys)} for update skip locked
+  `;
+}
+
 /**
  * See `SqlDialect.deleteFinished`. It locks the jobs by key and checks them again, so it never deletes a job that is
  * being retried. Dependencies on a job that didn't succeed remain, so that its children count it as cancelled. Call it

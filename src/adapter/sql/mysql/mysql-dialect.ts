@@ -6,6 +6,7 @@ import { byPrimaryKey, inlineValue, withTimeLimit } from './fragments.ts';
 import { claimJobs, nextLanes, pollLanes, startJob } from './claim.ts';
 import {
   advanceRecurring,
+  lockFreeRecurring,
   deleteDependencies,
   deleteFinishedJobs,
   deleteSteps,
@@ -76,6 +77,7 @@ export const mysqlDialect: SqlDialect = {
 
   merge: mysqlMerge,
   advanceRecurring,
+  lockFreeRecurring,
   steps: mysqlSteps,
 
   childrenOf,

@@ -291,6 +291,14 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
   `;
 }
 
+export function lockFreeRecurring(t: Tables, keys: readonly RowKey[]): Statement<RecurringRow> {
+  return sql`
+    select ${recurringColumns} from (${t.syntax.rows(keys)}) as asked
+    join ${t.recurring} r on ${inScope('r', 'asked.column1')} and r.id = asked.column2
+    for update of r skip locked
+  `;
+}
+
 /**
  * Deletes finished jobs with their attempts, steps and dependencies on parents. The conditions are rechecked under the
  * row lock and locked jobs are skipped, so it never deletes a job that is being retried and never waits. Dependencies

@@ -112,6 +112,15 @@ export function advanceRecurring(t: Tables, advances: readonly RecurringAdvance[
   `;
 }
 
+/** The update takes the write lock. */
+export function lockFreeRecurring(t: Tables, keys: readonly RowKey[]): Statement<RecurringRow> {
+  return sql`
+    update ${t.recurring} set updated_at = updated_at
+    where (scope_hash, id) in (select column1, column2 from (${t.syntax.rows(keys)}))
+    returning ${recurringColumns}
+  `;
+}
+
 /**
  * Step 1 of deleting finished jobs: deletes the job rows. It takes the write lock, so none of them can be retried in
  * the meantime. Starts with a CTE because MikroORM 6 returns no rows for a statement that starts with `delete`.

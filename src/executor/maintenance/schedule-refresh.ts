@@ -1,0 +1,163 @@
+import { microsOfMs, type Clock, type Micros } from '../../core/basics/clock.ts';
+import type { JobKey } from '../../core/basics/job-key.ts';
+import type { Logger } from '../../core/basics/logger.ts';
+import { compareTexts } from '../../core/basics/text.ts';
+import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
+import type { JobTemplate, RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
+import type { Store } from '../../core/contracts/store.ts';
+import type { DefinitionKey } from '../../core/job/conversions.ts';
+import type { AnyDefinition } from '../../core/job/definition.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
+import { followedTemplate, haveSameOptions } from '../../core/recurring/followed-template.ts';
+import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
+import { definitionKeyText } from '../../core/rules/executor-metadata.ts';
+import type { TaskProgress } from './maintenance.ts';
+
+const pageSize = 200;
+/** An upsert is visible later than its `updated_at` says, by its transaction's duration and the clock skew. */
+const overlap = microsOfMs(120_000);
+/** How often all schedules are read again, for an upsert that came even later. */
+const rereadEvery = microsOfMs(3_600_000);
+
+export interface ScheduleRefreshParts {
+  readonly recurring: RecurringStore;
+  readonly handlers: {
+    readonly definitions: readonly DefinitionKey[];
+    readonly schedules: readonly DeclaredSchedule[];
+    has(key: DefinitionKey): boolean;
+    of(key: DefinitionKey): { readonly definition: AnyDefinition };
+  };
+  /** Lists the other executors. Without it, this one always writes. */
+  readonly store?: Pick<Store, 'executors'>;
+  readonly lease?: { readonly executorId: string };
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** One reading of the schedules, which may take several runs. */
+interface Pass {
+  readonly began: Micros;
+  readonly since: Micros;
+  /** The definitions for which this executor has been the writer since the pass began. */
+  keys: ReadonlySet<string>;
+  after: JobKey | null;
+  hasSkipped: boolean;
+}
+
+/**
+ * Makes schedules follow this executor's definitions. The rows' copies of the options serve the processes that lack the
+ * definition. The writer reads each row once, then only those that have changed, and writes only those that differ.
+ */
+export class ScheduleRefresh {
+  readonly #parts: ScheduleRefreshParts;
+  /** For each definition, when the last complete pass began. */
+  readonly #checkedAt = new Map<string, Micros>();
+  readonly #warned = new Set<string>();
+  #rereadAt: Micros = 0;
+  #pass: Pass | undefined;
+
+  constructor(parts: ScheduleRefreshParts) {
+    this.#parts = parts;
+  }
+
+  /** The template with which this executor fires a schedule, whose row may not have been refreshed yet. */
+  readonly templateOf = (job: RecurringJob): JobTemplate => {
+    const { handlers } = this.#parts;
+    const { template } = job;
+    if (isDeclared(job)) {
+      const own = handlers.schedules.find(({ id }) => id === job.id)?.template;
+      const isSame = own !== undefined && definitionKeyText(own) === definitionKeyText(template);
+      return isSame ? { ...template, keep: own.keep } : template;
+    }
+
+    return handlers.has(template)
+      ? followedTemplate(template, handlers.of(template).definition, error => this.#warn(job, error))
+      : template;
+  };
+
+  /** @param isEmpty whether no schedule will fire. After the first pass, that saves an idle executor's statements. */
+  async run(mayContinue: () => boolean = () => true, isEmpty = false): Promise<TaskProgress> {
+    const { recurring, handlers } = this.#parts;
+    if (isEmpty && this.#rereadAt > 0 && this.#pass === undefined) return 'done';
+
+    const own = await ownedBy(this.#parts, handlers.definitions, (executor, key) => {
+      return executor.definitions?.some(each => each.name === key.name && each.version === key.version) ?? false;
+    });
+    const keys = new Set(own.map(definitionKeyText));
+    const pass = (this.#pass ??= this.#begin(keys));
+    pass.keys = keys.intersection(pass.keys);
+    const changed = { names: [...new Set(own.map(({ name }) => name))], since: pass.since };
+
+    while (pass.keys.size > 0) {
+      if (!mayContinue()) return 'backlog';
+
+      const page = await recurring.changedRecurring(changed, pass.after, pageSize);
+      await this.#refresh(page, pass);
+      if (page.length < pageSize) break;
+
+      pass.after = page.at(-1)!;
+      await nextTurn();
+    }
+
+    this.#pass = undefined;
+    if (!pass.hasSkipped) pass.keys.forEach(key => this.#checkedAt.set(key, pass.began));
+    return 'done';
+  }
+
+  #begin(keys: ReadonlySet<string>): Pass {
+    const began = this.#parts.clock.now();
+    if (began >= this.#rereadAt) {
+      this.#rereadAt = began + rereadEvery;
+      this.#checkedAt.clear();
+    }
+    const checkedAt = Math.min(began, ...[...keys].map(key => this.#checkedAt.get(key) ?? 0));
+
+    return { began, since: Math.max(0, checkedAt - overlap), keys, after: null, hasSkipped: false };
+  }
+
+  async #refresh(page: readonly RecurringJob[], pass: Pass): Promise<void> {
+    const revised = (job: RecurringJob) => {
+      const isOwn = pass.keys.has(definitionKeyText(job.template)) && !isDeclared(job) && job.unreadable === undefined;
+      const template = isOwn ? this.templateOf(job) : job.template;
+      return haveSameOptions(template, job.template) ? null : template;
+    };
+
+    const stale = page.filter(job => revised(job) !== null);
+    if (stale.length > 0 && (await this.#parts.recurring.reviseRecurring(stale, revised)) < stale.length) {
+      pass.hasSkipped = true;
+    }
+  }
+
+  #warn({ scope, id, template }: RecurringJob, error: unknown): void {
+    const { name, version } = template;
+    if (!this.#warned.has(definitionKeyText(template))) {
+      this.#warned.add(definitionKeyText(template));
+      this.#parts.logger.warn(
+        { event: 'schedule_refused', name, version, scope, id, error },
+        'a definition refuses the payload of a schedule; upsert the schedule again, or convert its payload in `from`',
+      );
+    }
+  }
+}
+
+/**
+ * Selects what this executor writes: of the active executors that have an item, only the most recently started does.
+ * So two releases that run side by side don't overwrite each other, and the older one takes over after a rollback.
+ */
+export async function ownedBy<Item>(
+  { store, lease }: Pick<ScheduleRefreshParts, 'store' | 'lease'>,
+  items: readonly Item[],
+  has: (executor: ExecutorSnapshot, item: Item) => boolean,
+): Promise<Item[]> {
+  const active = items.length === 0 ? [] : await store?.executors({ onlyActive: true, skipsRunning: true });
+  const executors = (active ?? []).toSorted(newestFirst);
+
+  return items.filter(item => {
+    const newest = executors.find(executor => has(executor, item));
+    return newest === undefined || newest.id === lease?.executorId;
+  });
+}
+
+function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {
+  return b.startedAt.getTime() - a.startedAt.getTime() || compareTexts(a.id, b.id);
+}
