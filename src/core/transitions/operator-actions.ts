@@ -296,6 +296,7 @@ const noOutcome: JobPatch = {
 function repaired(job: JobRecord, { repair, priority, queue }: Repair): JobPatch {
   return {
     ...(repair !== undefined && { payloadOverride: repair.payload, ...limitKeysOf(repair) }),
+    ...(repair?.converts && { name: repair.name, version: repair.version }),
     ...(priority !== undefined && { priority }),
     ...(queue !== undefined && { queue, initialQueue: job.initialQueue ?? job.queue }),
   };
@@ -311,9 +312,16 @@ function changedBy({ actor }: DoneBy): JobPatch {
  * @throws RepairMismatchError if an operator's replacement payload is for another definition or version than the job
  */
 export function refuseForeignRepair(
-  job: Pick<JobSnapshot, 'scope' | 'id' | 'name' | 'version'>,
+  job: Pick<JobSnapshot, 'scope' | 'id' | 'name' | 'version'> & {
+    readonly state?: string;
+    readonly attemptCount?: number;
+  },
   repair: Resurrection['repair'],
 ): void {
+  // An attempt since the job was read may have stored steps. A running job isn't changed anyway.
+  const isUnchanged = job.state === 'running' || job.attemptCount === repair?.converts?.attemptCount;
+  if (isUnchanged && repair?.converts?.name === job.name && repair.converts.version === job.version) return;
+
   if (repair !== undefined && (repair.name !== job.name || repair.version !== job.version)) {
     throw new RepairMismatchError({ scope: job.scope, id: job.id }, job, repair);
   }
