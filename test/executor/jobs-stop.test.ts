@@ -95,6 +95,7 @@ describe.each(['Jobs', 'MemoryJobs'])('%s.stop()', kind => {
     mock.timers.enable({ apis: ['setTimeout'] });
     await jobs.stop();
     const later = jobs.wait('b', { timeout: '1h' });
+    await nextTurn();
     await jobs.cancel('a');
     expect(await ending).toMatchObject({ state: 'cancelled' });
     mock.timers.tick(10_000);

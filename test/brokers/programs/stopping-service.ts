@@ -53,6 +53,8 @@ async function handle(unit: Unit<never>, { name }: Message): Promise<void> {
   console.log('message runs');
   if (has('stop inside')) await jobs.stop();
   await released;
+  // Outlasts the `Jobs` that listens for the signal.
+  if (has('two')) await jobs.stop();
   await unit.stage(followUp!.create({}, { id: `${queue}-of-message` }));
   unit.outbox.add(messageOf('of-message'), { destination: 'order.other' });
 }
