@@ -61,6 +61,30 @@ forEachDriver(driver => {
     expect(await on.store.prune(everything)).toMatchObject({ jobs: 5 });
   });
 
+  test("a definition's expired jobs are deleted in batches and around a foreign key, and no other job is", async () => {
+    const em = on.orm.em.fork();
+    const jobs: JobKey[] = [];
+    for (const name of ['poll', 'charge', 'poll', 'poll', 'poll', 'poll']) {
+      jobs.push(await aJobIn(on, 'succeeded'));
+      await setColumns(on.orm, jobs.at(-1)!, { name, finished_at: Math.ceil(jobs.length / 2) });
+    }
+    await em.execute(`
+      create table invoice (
+        scope_hash varchar(64) ${collation}, job_id varchar(128) ${collation},
+        foreign key (scope_hash, job_id) references durable_job (scope_hash, id))`);
+    undo.push('drop table invoice');
+    await em.execute('insert into invoice values (?, ?)', [scopeHash(jobs[0]!.scope), jobs[0]!.id]);
+    const exceptions = [{ state: 'succeeded', names: ['charge'], before: null }] as const;
+    const policy = { ...everything, exceptions, limit: 3 };
+
+    await expect(on.store.prune(policy)).rejects.toThrow(/foreign key/i);
+    expect((await areThere(jobs)).slice(0, 2)).toEqual([true, true]);
+    await em.execute('delete from invoice');
+    while ((await on.store.prune({ ...policy, limit: 1 })).jobs > 0);
+
+    expect(await areThere(jobs)).toEqual([false, true, false, false, false, false]);
+  });
+
   test('a result that a child may read is also spared when jobs are deleted around a foreign key', async () => {
     const em = on.orm.em.fork();
     const [referred, parent, other] = [
