@@ -33,7 +33,7 @@ test.each([
   [{ retention: { audit: '1d' } }, 'retention.audit'],
   [{ retention: { failed: '1h' }, onFailure: mail }, "at least '1d'"],
   [{ retention: { cancelled: '1h' }, onCancel: mail }, "at least '1d'"],
-])('the options %j are refused', (options, message) => {
+])('an invalid retention is refused (%#)', (options, message) => {
   expect(() => defineWorkflow<null>()({ name: 'order', ...(options as object) })).toThrow(message);
 });
 
