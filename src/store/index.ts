@@ -124,6 +124,7 @@ export type {
   QueueClaimRequest,
   ResultSettlement,
   ResultStore,
+  RetentionException,
   SharedPrunePolicy,
   Store,
   StoredExecutors,

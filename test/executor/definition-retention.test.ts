@@ -1,5 +1,12 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { defineJob, defineWorkflow, type AnyDefinition, type JobRetention, type Jobs } from '../../src/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  PermanentError,
+  type AnyDefinition,
+  type JobRetention,
+  type Jobs,
+} from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { Log } from './support/log.ts';
@@ -141,5 +148,20 @@ function definitionsDecide(jobsOf: () => Jobs): void {
 
     expect(await runAfter(2 * hour, charge)).toEqual(['charge']);
     expect(await runAfter(day, charge)).toEqual([]);
+  });
+
+  test('a schedule whose last job was deleted does not show an earlier failure as its last state', async () => {
+    await jobsOf().recurring.upsert('poll', { every: '1d', job: poll.create(null) });
+    clock.advance(day);
+    const failing = jobsOf().handler(poll, () => Promise.reject(new PermanentError('down')));
+    await jobsOf()
+      .executor({ handlers: [failing] })
+      .runUntilIdle();
+    expect(await jobsOf().recurring.get('poll')).toMatchObject({ lastState: 'failed' });
+
+    expect(await runAfter(day, poll)).toHaveLength(2);
+    expect(await runAfter(2 * hour, poll)).toHaveLength(1);
+
+    expect(await jobsOf().recurring.get('poll')).toMatchObject({ lastState: null, lastJobId: null });
   });
 }
