@@ -86,7 +86,7 @@ export function checkAgainstSchema(text: string, schema: StandardSchema | undefi
 }
 
 /** Parses a stored payload, and returns the schema's output for the handler. @throws PayloadInvalidError */
-export function parsePayload(text: string, schema: StandardSchema | undefined, advice = ''): unknown {
+export function parsePayload(text: string, schema: StandardSchema | undefined): unknown {
   let result;
   try {
     if (schema === undefined) {
@@ -101,9 +101,7 @@ export function parsePayload(text: string, schema: StandardSchema | undefined, a
     throw new PayloadInvalidError(`The schema of the definition ${promiseCauses}.`);
   }
   if (result.issues !== undefined) {
-    throw new PayloadInvalidError(
-      `The stored payload does not fit the schema: ${describeIssues(result.issues)}${advice}`,
-    );
+    throw new PayloadInvalidError(`The stored payload does not fit the schema: ${describeIssues(result.issues)}`);
   }
 
   return result.value;

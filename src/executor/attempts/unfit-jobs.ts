@@ -7,7 +7,7 @@ import type { Attempt } from '../../core/contracts/attempt.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { eventAttempt } from '../../core/events/events.ts';
 import type { Problems } from '../../core/events/problems.ts';
-import { payloadWaitOf, refusalText } from '../../core/job/refused-payload.ts';
+import { payloadWaitOf, refusalText } from '../../core/attempts/refused-payload.ts';
 import { hasSteps } from '../../core/job/steps.ts';
 
 /** Short at first, because during a rolling deployment another process can already run the job. */

@@ -8,7 +8,6 @@ import type { Stage } from '../../core/contracts/step-environment.ts';
 import type { StepReplay } from '../../core/contracts/step-replay.ts';
 import type { EventStream } from '../../core/events/event-stream.ts';
 import type { JobsTelemetry } from '../../core/telemetry/telemetry.ts';
-import type { UnfitJobs } from '../attempts/unfit-jobs.ts';
 
 /** What the steps of all attempts of an executor share. */
 export interface StepParts {
@@ -19,7 +18,7 @@ export interface StepParts {
   readonly random: () => number;
   readonly events: Pick<EventStream, 'emit' | 'isHeard'>;
   readonly logger: Logger;
-  readonly unfitJobs: UnfitJobs;
+  readonly unfitJobs: { postpone(code: 'workflow_unknown', attempt: Attempt, error: unknown): Micros };
   readonly telemetry?: JobsTelemetry | undefined;
   /** Aborted when the executor begins to stop. */
   readonly stopping?: AbortSignal | undefined;

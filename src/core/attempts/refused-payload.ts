@@ -2,9 +2,9 @@ import { dateOf, microsOf, microsOfMs, type Micros } from '../basics/clock.ts';
 import { errorText, maxErrorBytes } from '../basics/error-text.ts';
 import { cutToBytes } from '../basics/text.ts';
 import type { Attempt } from '../contracts/attempt.ts';
-import { expiryOf } from './expiry.ts';
-import type { JobSnapshot } from './snapshot.ts';
-import { hasSteps } from './steps.ts';
+import { expiryOf } from '../job/expiry.ts';
+import type { JobSnapshot } from '../job/snapshot.ts';
+import { hasSteps } from '../job/steps.ts';
 
 /** The wait of a job for a process whose schema accepts its payload. */
 export interface PayloadWait {
