@@ -3,17 +3,22 @@ import { z } from 'zod';
 import {
   defineMessage,
   jobEntities,
+  Jobs,
   messageBatchHandler,
   messageHandler,
   routeMessages,
   type Message,
 } from '../../src/index.ts';
+import { ConsumeMessage } from '../../src/nestjs/index.ts';
 import { eventually } from '../faults/processes/support/wait.ts';
+import { decorate, openShop } from '../nestjs/shop.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import { Billing } from './support/billing.ts';
+import { Billing, bodyOf } from './support/billing.ts';
 import { rawServers, type RawServer } from './support/raw-queues.ts';
+import { brokerAt } from './support/topic-clients.ts';
 
+const shop = openShop();
 let server: RawServer;
 let orm: TestOrm;
 let billing: Billing;
@@ -35,6 +40,28 @@ for (const broker of rawServers) {
   describeWith(broker.program, broker.find() !== null)(`unaccepted dead letters on ${broker.title}`, () => {
     beforeAll(async () => void (server = await broker.start(broker.find()!)), 120_000);
     afterAll(() => server.stop());
+
+    test('a NestJS method that converts its name replays a letter', async () => {
+      const { source, send } = await server.declare(broker.title);
+      const start = (definition: typeof other) => {
+        class Orders {
+          handle(_: unknown, { id }: Message) {
+            handled.push(id);
+          }
+        }
+        decorate(Orders, 'handle', ConsumeMessage(definition, source as never));
+        return shop.start([Orders], { broker: brokerAt(server.url), unitOfWork: { maxFailures: 0 } });
+      };
+      const handled: string[] = [];
+      await send(bodyOf('paid'));
+      const { inbox } = (await start(other)).get(Jobs);
+      await eventually(() => inbox.get('paid', broker.title));
+      await shop.close();
+
+      await start(renamed);
+      await eventually(() => handled.length > 0);
+      expect(handled).toEqual(['paid']);
+    });
 
     describe.each(databases)('with %s', driver => {
       beforeAll(async () => void (orm = await createOrm(driver, jobEntities)));
@@ -61,6 +88,7 @@ for (const broker of rawServers) {
         await eventually(() => billing.ids.includes('refunded'));
         await billing.untilNoContent();
         expect([billing.ids, await billing.listed()]).toEqual([['paid', 'shipped', 'refunded'], []]);
+        expect(billing.log.of('message_accepted')).toMatchObject([{ messageId: 'paid' }]);
       });
 
       test('a running replica replays a letter that is stored later, also long after its failure', async () => {

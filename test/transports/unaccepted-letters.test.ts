@@ -49,6 +49,20 @@ describe.each(drivers)('the search for accepted letters with %s', driver => {
     expect([await requested(letters, 2), await requested(letters, 2)]).toEqual([['b', 'c'], ['a']]);
   });
 
+  test('leaves a letter to the owner of its partition, until the partition is assigned here', async () => {
+    await refuse('a');
+    offsetMs += 61_000;
+    let owned: string | undefined;
+    const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
+    const member = inbox.deadLettersOf(consumer, { addresses: ['own'], ownPartition: () => owned });
+    const letters = new UnacceptedLetters(member, () => true);
+    expect(await requested(letters, 5)).toEqual([]);
+
+    owned = '0';
+    letters.restart();
+    expect(await requested(letters, 5)).toEqual(['a']);
+  });
+
   test('waits ever longer with a letter that an older replica claims and refuses again', async () => {
     await refuse('a');
     const letters = new UnacceptedLetters(store, () => true);

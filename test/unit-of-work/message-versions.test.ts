@@ -115,6 +115,18 @@ forEachDriver(driver => {
       expect(await app.amounts()).toBe(`${row} x0 y0`);
     });
 
+    test("converts content beyond the size of a job's payload", async () => {
+      const large = defineMessage()({ name: 'paid', version: '2', key: null, from: { '1': old => old } });
+      const message = paid({ content: JSON.stringify('x'.repeat(1_100_000)) });
+
+      expect(
+        await outcomes(
+          message,
+          messageHandler(large, () => {}),
+        ),
+      ).toEqual(['processed']);
+    });
+
     test('converts only the payload', async () => {
       let received: unknown;
       await outcomes(

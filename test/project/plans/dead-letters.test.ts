@@ -146,6 +146,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
         const store = inbox.deadLettersOf('billing', { addresses: ['billing'] });
         const { next } = await store.replayUnaccepted({ since: 0, after: null }, () => false, 5);
         const { found } = await store.replayUnaccepted({ since: 0, after: next }, () => true, 5);
+        await store.replayUnaccepted({ since: 0, after: { ...next!, at: large / 2 } }, () => false, 5);
         const idle = await store.replayUnaccepted({ since: store.now(), after: null }, () => true, 5);
 
         // All of them gave up their key.
