@@ -52,13 +52,13 @@ describe.each(drivers)('the search for accepted letters with %s', driver => {
   test('leaves a letter to the owner of its partition, until the partition is assigned here', async () => {
     await refuse('a');
     offsetMs += 61_000;
-    let owned: string | undefined;
+    const owned: string[] = [];
     const inbox = Reflect.get(jobs.unitOfWork, inboxAccess) as InboxAccess;
-    const member = inbox.deadLettersOf(consumer, { addresses: ['own'], ownPartition: () => owned });
+    const member = inbox.deadLettersOf(consumer, { addresses: ['own'], ownPartition: () => owned[0] });
     const letters = new UnacceptedLetters(member, () => true);
     expect(await requested(letters, 5)).toEqual([]);
 
-    owned = '0';
+    owned.push('0');
     letters.restart();
     expect(await requested(letters, 5)).toEqual(['a']);
   });
