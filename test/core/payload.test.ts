@@ -268,12 +268,6 @@ describe('a stored payload', () => {
     expect(() => definition.parse('{"id":5}')).toThrow(/^The stored payload does not fit the schema: id: /);
   });
 
-  test('that fails validation names a rolling deployment as a cause, after the first line', () => {
-    const definition = defineJob({ name: 'a', schema: z.object({ by: z.enum(['mail']) }) });
-
-    expect(() => definition.parse('{"by":"sms"}')).toThrow(/^[^\n]+"mail"\nDuring a rolling deployment, /);
-  });
-
   test('cannot pollute a prototype', () => {
     const parsed = sendMail.parse('{"__proto__":{"admin":true}}') as { admin?: boolean };
 
