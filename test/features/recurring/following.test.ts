@@ -87,6 +87,7 @@ forEachStore(app => {
     await drain(handler(report({ limit: { rate: { max: 1, per: '1h' } } })));
 
     expect(await jobs()).toMatchObject([{ state: 'succeeded', limitKey: 'report' }]);
+    expect(await app.jobs.scope('acme').get((await jobs())[0]!.id, { payload: true })).not.toHaveProperty('keep');
   });
 
   test('a removed limit and subject leave the schedule', async () => {
