@@ -176,7 +176,7 @@ forEachStore(world => {
 
     function setUp() {
       const calls: string[] = [];
-      const handlerOf = (definition: typeof v1 | typeof v2 | typeof v3) => {
+      const handlerOf = (definition: typeof v1 | typeof v2) => {
         return world.jobs.handler(definition as typeof v2, async job => {
           await job.step('charge', () => void calls.push(`charge ${job.version} ${job.payloadText}`));
           await job.waitForSignal('go', { timeout: '1w' });

@@ -15,7 +15,8 @@ import { latestInstant, microsOf, microsOfMs, type Micros } from '../basics/cloc
 import type { Attempt, AttemptRef, Progress, Refusal, Settlement } from '../contracts/attempt.ts';
 import type { ResultSettlement } from '../contracts/store.ts';
 import type { FailureReason } from '../job/states.ts';
-import { isResultRef, resultRefRule, resultText, type ResultOption } from '../job/result.ts';
+import { isResultRef, resultRefRule } from '../job/option-checks.ts';
+import { resultText, type ResultOption } from '../job/result.ts';
 import { retryDelayMs, type ResolvedRetryPolicy } from '../job/retry-policy.ts';
 import type { SignalRefusedError } from '../job/signal-refused.ts';
 import { isPermanentStepError } from '../job/steps.ts';

@@ -1,7 +1,8 @@
-import { createHash } from 'node:crypto';
 import { InvalidOptionError } from '../basics/errors.ts';
 import { PayloadInvalidError } from '../basics/handler-errors.ts';
+import { sha256 } from '../basics/text.ts';
 import { parseJson } from '../input/parse-json.ts';
+import { conversionFor, fromField, type Conversion, type DefinitionKey } from '../internal-api/conversions.ts';
 import { jsonText } from './json-text.ts';
 import { asOption, checkedName } from './option-checks.ts';
 import { maxPayloadBytes } from './payload.ts';
@@ -18,30 +19,20 @@ type Convert<Input> = (old: any) => NoInfer<Input> | KeepsLiterals;
 /** No value has this type. TypeScript types a conversion before the schema, and would widen its `'EUR'` to `string`. */
 type KeepsLiterals = { readonly [key: string]: '' | 0 | true | KeepsLiterals } & { readonly [Symbol.species]: never };
 
-export interface DefinitionKey {
-  readonly name: string;
-  readonly version: string;
-}
-
-/** An older name and version that a definition reads. */
-export interface Conversion extends DefinitionKey {
-  readonly convert: Convert<unknown>;
-}
+export { conversionFor, type DefinitionKey };
 
 /** A job or message as it is stored. */
 export interface StoredPayload extends DefinitionKey {
   readonly payload: string;
 }
 
-/** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
-const fromField = Symbol.for('mikro-orm-jobs.definition.from');
 /** The definitions with `from` whose `onFailure` or `onCancel` is this one. They add themselves when they are defined. */
 export const originalsField = Symbol.for('mikro-orm-jobs.definition.originals');
 
 /** The job definitions with conversions, by name and version, for calls that get only those strings. */
 const registered = ((globalThis as Record<symbol, Map<string, DefinitionKey> | undefined>)[
   Symbol.for('mikro-orm-jobs.convertingDefinitions')
-] ??= new Map());
+] ??= new Map<string, DefinitionKey>());
 
 interface WithConversions {
   readonly [fromField]?: { readonly conversions: Conversion[]; readonly formerNames: readonly string[] };
@@ -87,7 +78,14 @@ function checkedConversion(own: DefinitionKey, name: string, version: string, co
     throw new InvalidOptionError('from', "not have the definition's own version: give it a new `version`", version);
   }
 
-  return { name, version, convert: convert as Convert<unknown> };
+  const convertText = (payload: string, maxBytes = maxPayloadBytes) => {
+    try {
+      return jsonText((convert as Convert<unknown>)(parseJson(payload)), { maxBytes, hasSchema: true }).text;
+    } catch (error) {
+      throw new PayloadInvalidError(`The conversion from "${name}" version "${version}" failed.`, { cause: error });
+    }
+  };
+  return { name, version, convert: convertText };
 }
 
 /** Call it for a job definition with `from`. @param failureJobs its `onFailure` and `onCancel` */
@@ -136,7 +134,7 @@ export function failureJobFor<Options extends DefinitionKey>(
 /** The version of the failure job of a converted job, such as `receipt.send@1`. Part of the stored format. */
 function failureVersionFor({ name, version }: DefinitionKey): string {
   const text = `${name}@${version}`;
-  return text.length <= 64 ? text : createHash('sha256').update(text).digest('hex');
+  return text.length <= 64 ? text : sha256(text);
 }
 
 /** The older names and versions that a definition converts. */
@@ -147,11 +145,6 @@ export function conversionsOf(definition: object): readonly Conversion[] {
 /** The names in a definition's `from`, in order. They include those without a version, which may be its own. */
 export function formerNamesOf(definition: object): readonly string[] {
   return (definition as WithConversions)[fromField]?.formerNames ?? [];
-}
-
-/** The conversion with which a definition reads what is stored under this name and version. */
-export function conversionFor(definition: object, { name, version }: DefinitionKey): Conversion | undefined {
-  return (definition as WithConversions)[fromField]?.conversions.find(x => x.name === name && x.version === version);
 }
 
 /** Whether this is the definition's own name and version, or one that it converts. */
@@ -193,14 +186,6 @@ export function asCurrent<Job extends StoredPayload & { readonly failure?: { rea
  *
  * @throws PayloadInvalidError if the conversion throws, or returns what can't be a payload
  */
-export function currentPayload(definition: object, stored: StoredPayload, maxBytes = maxPayloadBytes): string {
-  const convert = conversionFor(definition, stored)?.convert;
-  if (convert === undefined) return stored.payload;
-
-  try {
-    return jsonText(convert(parseJson(stored.payload)), { maxBytes, hasSchema: true }).text;
-  } catch (error) {
-    const message = `The conversion from "${stored.name}" version "${stored.version}" failed.`;
-    throw new PayloadInvalidError(message, { cause: error });
-  }
+export function currentPayload(definition: object, stored: StoredPayload, maxBytes?: number): string {
+  return conversionFor(definition, stored)?.convert(stored.payload, maxBytes) ?? stored.payload;
 }

@@ -5,10 +5,16 @@ import type { JobKey } from '../basics/job-key.ts';
 import { byteLength, isStorable, sha256, storable } from '../basics/text.ts';
 import { instantOf, type Micros } from '../basics/clock.ts';
 import { refuseZoneless } from '../basics/time-mistakes.ts';
-import { isResultRef, resultRefRule } from './result.ts';
 import type { OnInterrupt } from './states.ts';
 
 const maxReasonBytes = 1024;
+const maxResultRefLength = 2048;
+/** The rule for a result reference (the string that a handler returns), as error messages state it. */
+export const resultRefRule = `a well-formed string of at most ${maxResultRefLength} characters without NUL`;
+
+export function isResultRef(value: unknown): value is string {
+  return typeof value === 'string' && value.length <= maxResultRefLength && isStorable(value);
+}
 
 /** @throws InvalidOptionError unless the value is an integer from `min` to `max` */
 export function checkedInteger(option: string, value: number, min: number, max: number): number {

@@ -8,15 +8,6 @@ import { parsePayload } from './payload.ts';
 import { isStandardSchema, type StandardSchema } from './standard-schema.ts';
 import type { JobState } from './states.ts';
 import { brokenRule, prepareValue } from './stored-value.ts';
-import { isStorable } from '../basics/text.ts';
-
-const maxLength = 2048;
-/** The rule for a result reference (the string that a handler returns), as error messages state it. */
-export const resultRefRule = `a well-formed string of at most ${maxLength} characters without NUL`;
-
-export function isResultRef(value: unknown): value is string {
-  return typeof value === 'string' && value.length <= maxLength && isStorable(value);
-}
 
 /** The `result` option of a definition: a schema, or `true` for any JSON. */
 export type ResultOption = StandardSchema | true;

@@ -8,7 +8,7 @@ import {
   type Submission,
 } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
-import { currentPayload } from '../../core/job/conversions.ts';
+import { conversionFor } from '../../core/internal-api/conversions.ts';
 import { definitionOf, jobKeyFromUrl, type Context } from '../pages/page.ts';
 import { compacted } from '../../admin/operator/redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
@@ -101,11 +101,11 @@ function editedSubmission({ options }: Context, text: string, job: JobDetails): 
   if (definition === undefined) {
     throw new BadRequestError('The payload can’t be validated without the job’s definition.');
   }
+  const current = conversionFor(definition, job)?.convert(payload) ?? payload;
   // A repaired job keeps its subject, so the new payload need not give a valid one.
-  const given = { id: job.id, scope: job.scope, subject: null };
+  const validated = definition.createFromJson(current, { id: job.id, scope: job.scope, subject: null });
   // The page shows the stored payload, so that of a converted job keeps its older shape.
-  const older = { name: job.name, version: job.version, payload };
-  return { ...definition.createFromJson(currentPayload(definition, older), given), ...older };
+  return { ...validated, name: job.name, version: job.version, payload };
 }
 
 /** Normalizes line endings to LF. Browsers submit every line ending as CRLF. */

@@ -1,4 +1,4 @@
-import { isReadBy } from '../../core/job/conversions.ts';
+import { conversionFor } from '../../core/internal-api/conversions.ts';
 import type { AnyDefinition, JobKey, JobSnapshot } from '../../index.ts';
 import type { Masking } from '../../admin/operator/queries/messages.ts';
 import type { Access } from '../access/access.ts';
@@ -69,7 +69,7 @@ export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
 
 export function definitionOf({ definitions }: Context['options'], job: JobSnapshot): AnyDefinition | undefined {
   const exact = definitions.find(({ name, version }) => name === job.name && version === job.version);
-  return exact ?? definitions.find(definition => isReadBy(definition, job));
+  return exact ?? definitions.find(definition => conversionFor(definition, job));
 }
 
 /** An error's later lines often quote the content, so they need the same permission. */

@@ -5,8 +5,8 @@ import { parseStored } from '../../core/job/conversions.ts';
 import type { AnyDefinition } from '../../core/job/definition.ts';
 import { hasSteps, listedName, type StoredStep, type WithSteps } from '../../core/job/steps.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';
-import type { HandlerList } from '../attempts/handler-list.ts';
-import { StepHistory } from './step-history.ts';
+import type { HandlerList } from './handler-list.ts';
+import { StepHistory } from '../steps/step-history.ts';
 
 interface Parts<Em> {
   readonly store: Store;
