@@ -55,6 +55,7 @@ export function spawnNode(
             .find(line => line.includes(text));
           if (found !== undefined) {
             clearTimeout(impatient);
+            child.stdout.off('data', look);
             resolve(found);
           }
         };
@@ -62,8 +63,8 @@ export function spawnNode(
         const fail = (how: string) => reject(new Error(`child ${how} without "${text}"\n${stdout}\n${stderr}`));
         const impatient = setTimeout(() => fail('went on'), patienceMs);
 
-        look();
         child.stdout.on('data', look);
+        look();
         exited.then(({ code, signal }) => {
           clearTimeout(impatient);
           look();
