@@ -8,6 +8,7 @@ import { everything, textOf, Visitor } from './support/visitor.ts';
 
 const charge = defineJob({
   name: 'card.charge',
+  from: { 'card.debit': { '1': (old: { sum: number }) => ({ amount: old.sum, card: '' }) } },
   schema: z.object({ amount: z.coerce.number().positive(), card: z.string() }),
 });
 const payload = '{"amount":9007199254740993,"card":"4111"}';
@@ -238,6 +239,14 @@ forEachDriver(driver => {
       expect(textOf(text)).toContain(said);
       expect(textOf(text)).toContain(edited);
       expect(await stateOf()).toBe('failed');
+    });
+
+    test('of a converted job is edited in its stored shape', async () => {
+      await on.jobs.submit(defineJob()({ name: 'card.debit' }).create({ sum: 1 }, { id: 'order-1' }));
+      await send({ action: 'repair', payload: '{"sum":5}' });
+
+      const job = await on.jobs.get('order-1', { payload: true });
+      expect(job).toMatchObject({ name: 'card.debit', repairedPayload: '{"sum":5}' });
     });
 
     test('of a waiting job is edited in one step', async () => {

@@ -105,7 +105,9 @@ function editedSubmission({ options }: Context, text: string, job: JobDetails): 
   // A repaired job keeps its subject, so the new payload need not give a valid one.
   const validated = definition.createFromJson(current, { id: job.id, scope: job.scope, subject: null });
   // The page shows the stored payload, so that of a converted job keeps its older shape.
-  return { ...validated, name: job.name, version: job.version, payload };
+  const asStored = Object.getOwnPropertyDescriptors({ name: job.name, version: job.version, payload });
+  // A spread would drop the submission's brand, which isn't enumerable.
+  return Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(validated), ...asStored }) as Submission;
 }
 
 /** Normalizes line endings to LF. Browsers submit every line ending as CRLF. */
