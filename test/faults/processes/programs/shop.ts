@@ -1,3 +1,4 @@
+import type { EntityManager } from '@mikro-orm/core';
 import { createInterface } from 'node:readline';
 import { Jobs, messageHandler, routeMessages } from '../../../../src/index.ts';
 import { nats } from '../../../../src/transports/nats/index.ts';
@@ -13,10 +14,10 @@ const orm = await openOrm(driver, entities, { dbName });
 const jobs = new Jobs({ orm });
 const broker = nats({ connection: { servers } });
 
-const effect = (kind: string, subject: string, value: unknown) => em => {
+const effect = (kind: string, subject: string, value: unknown) => async (em: EntityManager) => {
   em.create(Effect, { kind, subject, value: String(value), release });
 };
-const centsOf = price => (release === 1 ? price.euros * 100 : price.cents);
+const centsOf = (price: { euros: number; cents: number }) => (release === 1 ? price.euros * 100 : price.cents);
 
 const handlers = [
   jobs.handler(bookCoupon, job => job.transactional(effect('coupon', job.payload.order, job.payload.coupon))),
@@ -36,7 +37,7 @@ const handlers = [
 const router = routeMessages([
   messageHandler(orderPlaced, (unit, { payload }) => effect('placed', payload.order, payload.coupon)(unit.em)),
   messageHandler(orderPaid, async (unit, { payload }) => {
-    effect('paid', payload.order, centsOf(payload))(unit.em);
+    await effect('paid', payload.order, centsOf(payload))(unit.em);
     await unit.stage(sendReceipt.create(payload));
   }),
 ]);
@@ -66,7 +67,7 @@ const lines = createInterface(process.stdin.ref())[Symbol.asyncIterator]();
 console.log('ready');
 
 for await (const line of lines) {
-  const [command, argument] = line.split(' ');
+  const [command, argument] = line.split(' ') as [keyof typeof commands, string];
   await commands[command](argument);
   console.log(`done: ${line}.`);
 }
