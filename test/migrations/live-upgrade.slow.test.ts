@@ -142,7 +142,7 @@ describe('on postgresql', () => {
     await startApplication('postgresql');
     const orm = await shipped();
     await orm.migrator.up({ to: jobMigrations[5]!.name });
-    const guide = fs.readFileSync(new URL('../../CHANGELOG-1.5.md', import.meta.url), 'utf8');
+    const guide = fs.readFileSync(new URL('../../CHANGELOG-1.md', import.meta.url), 'utf8');
     const statements = ['### Upgrade from 0.2', '### Upgrade from 1.1']
       .map(heading => /```sql(.*?)```/s.exec(guide.slice(guide.indexOf(heading)))![1])
       .join('');

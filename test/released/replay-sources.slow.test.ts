@@ -1,4 +1,4 @@
-// Runs the SQL of CHANGELOG-1.5.md, "Upgrade from 1.4", for two tenants whose virtual hosts have a queue of the same name.
+// Runs the SQL of CHANGELOG-1.md, "Upgrade from 1.4", for two tenants whose virtual hosts have a queue of the same name.
 import { afterAll, beforeAll, expect } from '@jest/globals';
 import { connect } from 'amqplib';
 import { jobEntities, Jobs } from '../../src/index.ts';
@@ -16,7 +16,7 @@ import { until } from '../support/until.ts';
 const release = '1f7c1628';
 const defaultHost = '%2f';
 const programs = RabbitmqServer.find();
-const [upgrade] = sqlIn(sectionOf('CHANGELOG-1.5.md', 'Upgrade from 1.4'));
+const [upgrade] = sqlIn(sectionOf('CHANGELOG-1.md', 'Upgrade from 1.4'));
 
 describeWith('rabbitmq-server', programs !== null)('1.4.0', () => {
   let server: RabbitmqServer;

@@ -6,7 +6,7 @@ import { pages, root, textOf } from './support/pages.ts';
 test('every link points to an existing page and heading', () => {
   const others = [
     'CHANGELOG.md',
-    'CHANGELOG-1.5.md',
+    'CHANGELOG-1.md',
     'CONTRIBUTING.md',
     'SECURITY.md',
     'bench/README.md',

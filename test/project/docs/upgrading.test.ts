@@ -5,7 +5,7 @@ import { samplesOf } from './support/pages.ts';
 
 // A migration keeps an existing index of the same name, whatever its definition.
 test('the upgrade from 0.2 builds the indexes of the large tables as its migrations do', () => {
-  const documented = samplesOf('CHANGELOG-1.5.md', 'sql')
+  const documented = samplesOf('CHANGELOG-1.md', 'sql')
     .map(({ code }) => code)
     .find(code => code.includes('durable_job_dedupe'))!
     .replaceAll(/\n +/g, ' ')
