@@ -14,6 +14,7 @@ import {
 } from '../core/contracts/job-queries.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
+import { activeExecutors } from '../core/internal-api/keys.ts';
 import { asOption, checkedInstant, checkedInteger, checkedScope } from '../core/job/option-checks.ts';
 import type { JobDetails, JobSnapshot } from '../core/job/snapshot.ts';
 import { unknownWork, type UnknownJobs } from '../core/monitoring/unserved-jobs.ts';
@@ -137,8 +138,10 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
         return jobs.executors({ onlyActive: !all });
       });
     },
-    unknown: () => {
-      return withStores('admin.unknown()', ({ jobs, recurring }) => unknownWork(jobs, recurring));
+    unknown: (read?: { readonly [activeExecutors]?: ExecutorSnapshot[] }) => {
+      return withStores('admin.unknown()', ({ jobs, recurring }) =>
+        unknownWork(jobs, recurring, read?.[activeExecutors]),
+      );
     },
     cancelAll: (filter: JobFilter, options: BulkOptions & { readonly reason?: string }) => {
       return withStores('admin.cancelAll()', async stores => {

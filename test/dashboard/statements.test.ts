@@ -17,7 +17,7 @@ forEachDriver(driver => {
     ['queues', { page: 'queues' }, 7],
     ['limit keys', { page: 'limits' }, 4],
     ['one limit key', { page: 'limits', key: 'shop:1' }, 4],
-    ['executors', { page: 'executors' }, 4],
+    ['executors', { page: 'executors' }, 3],
     ['all jobs', { page: 'jobs' }, 6],
     ['queued jobs', { page: 'jobs', view: 'waiting' }, driver === 'sqlite' ? 7 : 6],
     ['scheduled jobs', { page: 'jobs', view: 'scheduled' }, 7],

@@ -36,8 +36,9 @@ export async function unservedJobs(
 export async function unknownWork(
   store: Queries,
   recurring: Pick<RecurringStore, 'recurringLanes'>,
+  active?: readonly ExecutorSnapshot[],
 ): Promise<UnknownJobs[]> {
-  const executors = await store.executors({ onlyActive: true, skipsRunning: true });
+  const executors = active ?? (await store.executors({ onlyActive: true, skipsRunning: true }));
   const isUnserved = (lane: LaneName) => !executors.some(executor => serves(executor, lane));
   const jobs = (await queuedJobs(store, isUnserved)).filter(isUnserved);
   const byLane = Map.groupBy([...unservedSchedules(await recurring.recurringLanes(), executors), ...jobs], laneText);

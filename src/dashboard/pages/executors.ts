@@ -1,4 +1,5 @@
 import type { ExecutorSnapshot, UnknownJobs } from '../../index.ts';
+import { activeExecutors } from '../../core/internal-api/keys.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { badge, empty, jobsText, table } from '../components/elements.ts';
@@ -7,10 +8,12 @@ import { age } from '../components/time.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import type { Page } from './page.ts';
 
-const read = sharedQuery(async ({ admin }) => ({
-  executors: await admin.executors(),
-  unserved: await admin.unknown(),
-}));
+const read = sharedQuery(async ({ admin }) => {
+  const executors = await admin.executors();
+  const unknown: (read: object) => Promise<UnknownJobs[]> = admin.unknown.bind(admin);
+
+  return { executors, unserved: await unknown({ [activeExecutors]: executors }) };
+});
 
 export const executorsPage: Page = {
   menu: 'Executors',
