@@ -6,8 +6,10 @@ import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { JobTemplate, RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import type { DefinitionKey } from '../../core/job/conversions.ts';
-import type { AnyDefinition } from '../../core/job/definition.ts';
+import { queueField, type AnyDefinition } from '../../core/job/definition.ts';
+import { limitKeysOf } from '../../core/job/limit.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
+import { serves } from '../../core/monitoring/unserved-jobs.ts';
 import { followedTemplate, haveSameOptions } from '../../core/recurring/followed-template.ts';
 import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import { definitionKeyText } from '../../core/rules/executor-metadata.ts';
@@ -30,6 +32,7 @@ export interface ScheduleRefreshParts {
   /** Lists the other executors. Without it, this one always writes. */
   readonly store?: Pick<Store, 'executors'>;
   readonly lease?: { readonly executorId: string };
+  readonly options?: { readonly queues: readonly string[] | null };
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -70,18 +73,36 @@ export class ScheduleRefresh {
       return isSame ? { ...template, keep: own.keep } : template;
     }
 
-    return handlers.has(template)
-      ? followedTemplate(template, handlers.of(template).definition, error => this.#warn(job, error))
-      : template;
+    // A newer release may have added the limit. Only the writer removes a key.
+    return { ...limitKeysOf(template), ...this.#followed(job) };
   };
+
+  /**
+   * Services that share a database may use one job name, each with its own queue and options. So an executor changes only
+   * the schedules of its own queues, and moves none out of them.
+   */
+  #followed(job: RecurringJob): JobTemplate {
+    const { handlers } = this.#parts;
+    const { template } = job;
+    if (!handlers.has(template) || !this.#serves(template.queue)) return template;
+
+    const followed = followedTemplate(template, handlers.of(template).definition, error => this.#warn(job, error));
+    return this.#serves(followed.queue) ? followed : { ...followed, queue: template.queue };
+  }
+
+  #serves(queue: string): boolean {
+    return this.#parts.options?.queues?.includes(queue) ?? true;
+  }
 
   /** @param isEmpty whether no schedule will fire. After the first pass, that saves an idle executor's statements. */
   async run(mayContinue: () => boolean = () => true, isEmpty = false): Promise<TaskProgress> {
-    const { recurring, handlers } = this.#parts;
+    const { recurring, handlers, options } = this.#parts;
     if (isEmpty && this.#rereadAt > 0 && this.#pass === undefined) return 'done';
 
     const own = await ownedBy(this.#parts, handlers.definitions, (executor, key) => {
-      return executor.definitions?.some(each => each.name === key.name && each.version === key.version) ?? false;
+      const defined = Reflect.get(handlers.of(key).definition, queueField) as string;
+      const queue = this.#serves(defined) ? defined : options!.queues![0]!;
+      return executor.definitions !== null && serves(executor, { name: key.name, version: key.version, queue });
     });
     const keys = new Set(own.map(definitionKeyText));
     const pass = (this.#pass ??= this.#begin(keys));
@@ -118,7 +139,7 @@ export class ScheduleRefresh {
   async #refresh(page: readonly RecurringJob[], pass: Pass): Promise<void> {
     const revised = (job: RecurringJob) => {
       const isOwn = pass.keys.has(definitionKeyText(job.template)) && !isDeclared(job) && job.unreadable === undefined;
-      const template = isOwn ? this.templateOf(job) : job.template;
+      const template = isOwn ? this.#followed(job) : job.template;
       return haveSameOptions(template, job.template) ? null : template;
     };
 

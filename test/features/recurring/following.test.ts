@@ -141,6 +141,40 @@ forEachStore(app => {
     await queueIs('old');
   });
 
+  const runOn = (queues: string[], definition: AnyDefinition) => {
+    return app.jobs.executor({ handlers: [handler(definition)] as never, queues }).runUntilIdle();
+  };
+
+  test("an executor leaves the schedule in another service's queue alone, also while that service is down", async () => {
+    await tenant().upsert('r', { cron, job: report({ queue: 'eu' }).create() });
+    app.clock.advance(dayMs);
+
+    await runOn(['us'], report({ queue: 'us', priority: 5 }));
+
+    expect(await jobs()).toMatchObject([{ queue: 'eu', priority: 0, state: 'queued' }]);
+    expect(await tenant().get('r')).toMatchObject({ queue: 'eu' });
+  });
+
+  test('an executor moves a schedule only to a queue that it serves', async () => {
+    await tenant().upsert('r', { cron, job: report({ queue: 'reports' }).create() });
+    app.clock.advance(dayMs);
+
+    await runOn(['reports'], report({ priority: 5 }));
+    expect(await jobs()).toMatchObject([{ queue: 'reports', priority: 5, state: 'succeeded' }]);
+
+    await runOn(['reports', 'default'], report());
+    expect(await tenant().get('r')).toMatchObject({ queue: 'default' });
+  });
+
+  test('a release without a limit fires a schedule with the key that a newer one has stored', async () => {
+    await tenant().upsert('r', { cron, job: report({ limit: byScope }).create() });
+    app.clock.advance(dayMs);
+
+    await runOn(['default'], report());
+
+    expect(await jobs()).toMatchObject([{ limitKey: 'acme', state: 'succeeded' }]);
+  });
+
   test('a schedule of an older version waits, is reported, and follows the definition that converts it', async () => {
     const cents = defineJob<{ cents: number }>()({ name: 'fee' });
     const options = { name: 'charge', version: '2', queue: 'fees', schema: z.object({ euros: z.number() }) } as const;

@@ -38,6 +38,16 @@ forEachDriver(driver => {
     expect(await templateOf('r')).toMatchObject({ queue: 'new' });
   });
 
+  test("a newer executor of another service's queue doesn't keep an executor from refreshing", async () => {
+    await schedules().upsert('r', { cron, job: report({ queue: 'eu' }).create(1) });
+    const metadata = { definitions: [{ name: 'report', version: '1' }], queues: ['us'] };
+    await hosts[0]!.jobs.store.register({ id: 'us', name: 'us', host: 'h', leaseUntil: null, metadata });
+
+    await refreshBy(report({ queue: 'eu', priority: 5 }), 'eu').run();
+
+    expect(await templateOf('r')).toMatchObject({ priority: 5 });
+  });
+
   test('a refresh reads every page, and writes only the schedules that differ', async () => {
     const ids = Array.from({ length: 203 }, (_, index) => `r${index}`);
     await schedules().replaceAll(Object.fromEntries(ids.map((id, n) => [id, { cron, job: report().create(n) }])));
