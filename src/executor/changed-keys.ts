@@ -1,10 +1,19 @@
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { Store } from '../core/contracts/store.ts';
-import { formerNamesOf, type DefinitionKey } from '../core/job/conversions.ts';
+import { cancelJobOptionsOf } from '../core/job/cancel-job.ts';
+import {
+  conversionFor,
+  conversionsOf,
+  formerNamesOf,
+  originalsOf,
+  unchangedFailureJobError,
+  type DefinitionKey,
+} from '../core/job/conversions.ts';
+import { failureJobOptionsOf } from '../core/job/failure-job.ts';
 import { keyNameOf } from '../core/job/key-name.ts';
 import { hasOneLimitKey } from '../core/job/limit.ts';
 import { holdingStates } from '../core/job/states.ts';
-import { storedKeyNames } from '../core/rules/executor-metadata.ts';
+import { cancelJobLookup, failureJobLookup, storedKeyNames } from '../core/rules/executor-metadata.ts';
 
 /**
  * Refuses a definition whose `from` would give it other keys than the earlier releases use (see `keyNameOf`). Keys that
@@ -13,20 +22,55 @@ import { storedKeyNames } from '../core/rules/executor-metadata.ts';
  * @throws InvalidOptionError
  */
 export async function refuseChangedKeys(store: Store, definitions: readonly DefinitionKey[]): Promise<void> {
-  const executors = await store.distinctExecutors(0);
-  const stored = Map.groupBy(storedKeyNames(executors.map(({ metadata }) => metadata)), ({ name }) => name);
+  refuseSharedKeys(definitions);
+  const executors = (await store.distinctExecutors(0)).map(({ metadata }) => metadata);
+  for (const each of definitions.flatMap(own => [own, ...originalsOf(own)]))
+    refuseUnchangedFailureJobs(each, executors);
+
+  const stored = Map.groupBy(storedKeyNames(executors), ({ name }) => name);
 
   for (const definition of definitions) {
+    // Its own name comes first only if the user has asked for keys of its own.
+    if (formerNamesOf(definition)[0] === definition.name) continue;
+
     const names = [definition.name, ...formerNamesOf(definition)];
     // Definitions that are combined can keep the keys of only one. Those of the current name take precedence.
     const used = stored.get(definition.name) ?? names.flatMap(name => stored.get(name) ?? []);
     const previous = used[0]?.keyName;
     if (previous === undefined || used.some(({ keyName }) => keyName === keyNameOf(definition))) continue;
 
-    if (hasOneLimitKey(definition) || (await mayHaveKeys(store, [...new Set([...names, previous])]))) {
+    const keepsLimit = hasOneLimitKey(definition) && used.some(({ hasLimit }) => hasLimit);
+    if (keepsLimit || (await mayHaveKeys(store, [...new Set([...names, previous])]))) {
       throw changedKeysError(definition, previous);
     }
   }
+}
+
+/** Two kinds of work with the keys of one name would drop each other's jobs as duplicates. */
+function refuseSharedKeys(definitions: readonly DefinitionKey[]): void {
+  for (const [keyName, group] of Map.groupBy(definitions, keyNameOf)) {
+    const current = group.filter(each => !group.some(other => conversionFor(other, each)));
+    const names = [...new Set(current.map(({ name }) => name))];
+    if (names.length < 2) continue;
+
+    const name = names.findLast(each => each !== keyName);
+    const message =
+      `"${names.join('" and "')}" would share the \`dedupe\` keys and the limit of "${keyName}". Give "${name}" keys ` +
+      `of its own: \`from: { '${name}': {}, … }\`.`;
+    throw new InvalidOptionError('from', 'give each definition its own keys', name, { message });
+  }
+}
+
+/** Only the stored executors show that a failure job at a later version than '1' hasn't changed with its original. */
+function refuseUnchangedFailureJobs(definition: DefinitionKey, executors: readonly unknown[]): void {
+  const current = [failureJobOptionsOf(definition), cancelJobOptionsOf(definition)].flatMap(each => each ?? []);
+  const conversions = conversionsOf(definition);
+  if (current.length === 0 || conversions.length === 0) return;
+
+  const lookups = executors.flatMap(each => [failureJobLookup([each]), cancelJobLookup([each])]);
+  const earlier = lookups.flatMap(lookup => conversions.map(lookup));
+  const same = current.find(job => earlier.some(each => each?.name === job.name && each.version === job.version));
+  if (same) throw unchangedFailureJobError(definition, same);
 }
 
 const examinedJobs = 1000;
@@ -46,7 +90,7 @@ function changedKeysError(definition: DefinitionKey, previous: string): InvalidO
     `The definition "${definition.name}" has had the keys of "${previous}", and would now get those of ` +
     `"${keyNameOf(definition)}". Its limit, \`dedupe\` keys and ids as a subscriber would not hold across this ` +
     `deployment. Make "${previous}" the first name in its \`from\`: \`from: { '${previous}': {}, … }\`. The entry needs ` +
-    'no conversions.';
+    `no conversions. If it is other work, make "${definition.name}" the first name instead.`;
 
   return new InvalidOptionError('from', `have "${previous}" as its first name`, undefined, { message });
 }

@@ -154,6 +154,64 @@ forEachStore(world => {
     });
   });
 
+  describe.each(['onFailure', 'onCancel'] as const)('the `%s` job of a definition that converts', option => {
+    const failed = (version: string) => defineJob({ name: 'pay.failed', version, schema, from: { '0': convert } });
+    const pay = (version: number, failure: object) => {
+      const from = { [version - 1]: convert };
+      return defineWorkflow({ name: 'pay', version: String(version), schema, from, [option]: failure });
+    };
+    const run = (definition: unknown) =>
+      world.jobs.executor({ handlers: [recorder(definition as never)[0]] }).runUntilIdle();
+
+    test('is refused at its first version', () => {
+      expect(() => pay(2, failed('1'))).toThrow(/Give "pay.failed" a new `version` too, and `from: \{ '1'/);
+    });
+
+    test('is refused by the executors of both, unless its version has changed too', async () => {
+      await run(pay(2, failed('2')));
+      await run(pay(2, failed('2')));
+      const unchanged = failed('2');
+
+      await expect(run(pay(3, unchanged))).rejects.toThrow(/a new `version` too, and `from: \{ '2'/);
+      await expect(run(unchanged)).rejects.toThrow(InvalidOptionError);
+      await run(pay(3, failed('3')));
+    });
+  });
+
+  test('a failure job with its own `from` gets the current payload of a job that failed under the old code', async () => {
+    const old = defineJob<Old>()({ name: 'pay', onFailure: defineJob<Old>()({ name: 'pay.failed' }) });
+    const onFailure = defineJob({ name: 'pay.failed', version: '2', schema, from });
+    const current = defineJob({ name: 'pay', version: '2', schema, from, onFailure });
+    const [handler, seen] = recorder(onFailure as never);
+    await world.jobs.submit(old.create({ order: 'a' }));
+    await world.drain(world.jobs.handler(old, refuse));
+
+    await world.drain(handler, world.jobs.handler(current, refuse));
+
+    expect(seen).toMatchObject([{ payload: { orderId: 'a' } }]);
+  });
+
+  test("a workflow's batch gets the result of a member that was converted", async () => {
+    const old = defineJob<Old, string>()({ name: 'mail.receipt', result: true });
+    const current = defineJob({ ...options, result: z.string() });
+    const owner = defineWorkflow<null>()({ name: 'owner', steps: ['stage', 'mails'] });
+    const results: unknown[] = [];
+    const ownerHandler = world.jobs.handler(owner, async job => {
+      const members = [old.create({ order: 'a' })];
+      const ids = await job.transactionalStep('stage', em => job.stageBatch(em, 'mails', members));
+      await job.waitForBatch('mails', { timeout: '1h' });
+      results.push(await job.resultOf(current, ids));
+    });
+    await world.jobs.submit(owner.create(null));
+
+    await world.drain(
+      ownerHandler,
+      world.jobs.handler(current, job => job.payload.orderId),
+    );
+
+    expect(results).toEqual([['a']]);
+  });
+
   test('an executor refuses two definitions that convert one version', () => {
     const handlers = [receipt, defineJob({ ...options, version: '3' })].map(each => world.jobs.handler(each, refuse));
 
@@ -162,7 +220,7 @@ forEachStore(world => {
 
   describe('a workflow', () => {
     const shape = { steps: ['charge'], signals: { go: z.string() } } as const;
-    const undo = defineJob({ name: 'undo', schema });
+    const undo = defineJob({ name: 'undo', version: '2', schema });
     const v1 = defineWorkflow<Old>()({ name: 'order', ...shape, signals: { go: true, gone: true } });
     const v2 = defineWorkflow({
       name: 'order.fulfil',
@@ -218,6 +276,19 @@ forEachStore(world => {
       await world.drain(handler);
 
       expect([seen, await world.stateOf('a')]).toEqual([[], 'queued']);
+    });
+
+    test("that has begun under a conversion is not repeated by a plain job's handler after a rollback", async () => {
+      const { calls, drain, submitted } = setUp();
+      const [handler, seen] = recorder(defineJob<Old>()({ name: 'order' }) as never);
+      await submitted;
+      await drain(v2);
+      await world.jobs.signal(v2, 'a', 'go', 'yes');
+
+      await world.drain(handler);
+      await drain(v2);
+
+      expect([seen, calls]).toEqual([[], ['charge 2 {"orderId":"a"}', 'end 2']]);
     });
 
     test('that has begun under a conversion continues only under that definition', async () => {

@@ -105,6 +105,15 @@ forEachStore(app => {
     expect(await app.jobs.runAgain('new', { force: true })).toMatchObject({ answer: 'key_held' });
   });
 
+  test("the copy of a job that a repair has renamed keeps the old name's dedupe key", async () => {
+    await app.jobs.submit(first.create({ order: 'a' }, { id: 'old', dedupe }));
+    await app.jobs.repair('old', { repaired: renamed.create(order('b')) });
+    await run(renamed);
+    await app.jobs.runAgain('old');
+
+    expect(await app.jobs.submit(renamed.create(order('b'), { dedupe }))).toMatchObject({ created: false });
+  });
+
   test('ordered jobs of all versions and names keep their order while an executor knows only one', async () => {
     const { first, second, renamed } = releases({ limit: { ordered: true } });
     const seen: string[] = [];
@@ -237,6 +246,28 @@ forEachStore(app => {
 
     await run(cleaned);
     await run(renamed);
+  });
+
+  test('a former name can be removed when the first limit is added', async () => {
+    await run(renamed);
+
+    await run(releases({ limit: { concurrency: 1 } }).with());
+  });
+
+  test('an executor refuses other work under a former name, unless the renamed job has keys of its own', async () => {
+    const start = (...definitions: AnyDefinition[]) => {
+      return app.jobs.executor({ handlers: definitions.map(each => app.jobs.handler(each, () => {})) }).runUntilIdle();
+    };
+    const other = defineJob({ name: 'mail', version: '3', schema });
+    const own = releases().with({ 'receipt.send': {}, mail: { '1': convert } });
+    await app.jobs.submit(first.create({ order: 'a' }, { dedupe }));
+    await start(first, renamed);
+
+    await expect(start(renamed, other)).rejects.toMatchObject(refusal('receipt.send'));
+    await start(own, other);
+
+    await app.jobs.submit(other.create(order('b'), { dedupe }));
+    expect(await app.jobs.submit(own.create(order('b'), { dedupe }))).toMatchObject({ created: true });
   });
 
   test('a `from` that is added after the rename keeps the current keys by listing the current name first', async () => {

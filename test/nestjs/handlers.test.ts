@@ -66,6 +66,24 @@ test.each([false, true])(
   },
 );
 
+test('a method handles the jobs that its definition converts', async () => {
+  const from = { '1': (order: string) => ({ orderId: order }) };
+  const refund = defineJob<{ orderId: string }, string>()({ name: 'refund', version: '2', result: true, from });
+  class Refunds {
+    run(job: JobOf<typeof refund>): string {
+      return job.payload.orderId;
+    }
+  }
+  decorate(Refunds, 'run', HandleJob(refund));
+  const module = await shop.compile({ providers: [Refunds] });
+  const jobs = module.get(Jobs);
+  const { job } = await jobs.submit(defineJob<string>()({ name: 'refund' }).create('a'));
+
+  await testJobs(jobs).drain({ handlers: handlersOf(module) });
+
+  expect(await jobs.wait(refund, job.id, { timeout: '30s' })).toBe('a');
+});
+
 test('several executors share the handlers, each for its queues', async () => {
   const executor = [{ queues: ['mail'], concurrency: 3 }, { queues: ['default'] }];
   const app = await shop.start([Billing], { executor });

@@ -12,7 +12,7 @@ import { spawnApp } from './remote-app.ts';
 
 const test = testIf(hasCommit(lastRelease.commit));
 
-const undo = defineJob<{ orderId: string }>()({ name: 'undo' });
+const undo = defineJob<{ orderId: string }>()({ name: 'undo', version: '2' });
 const order = defineWorkflow<{ orderId: string }>()({
   name: 'order',
   version: '2',

@@ -295,7 +295,10 @@ async function checkedRepair(
 
   // A running attempt may still store some.
   const attemptCount = job.attemptCount - Number(job.state === 'running');
-  return { ...how, repair: { ...how.repair!, converts: { name: job.name, version: job.version, attemptCount } } };
+  const { name, version, dedupe } = job;
+  // The key still belongs to the name that the job gives up.
+  const kept = dedupe && name !== how.repair!.name && { dedupe: { name, ...dedupe } };
+  return { ...how, repair: { ...how.repair!, converts: { name, version, attemptCount, ...kept } } };
 }
 
 function repairOf(repaired: Submission): NonNullable<Repair['repair']> {

@@ -70,7 +70,10 @@ export interface Repair extends DoneBy {
      * @internal The job as it was read without steps, if the payload's definition converts it. The job then gets the
      * payload's name and version, so that no release reads the new payload as an old one.
      */
-    readonly converts?: { readonly name: string; readonly version: string; readonly attemptCount: number };
+    readonly converts?: { readonly name: string; readonly version: string; readonly attemptCount: number } & Pick<
+      Submission,
+      'dedupe'
+    >;
   };
   readonly priority?: number;
   readonly queue?: string;

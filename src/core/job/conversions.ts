@@ -26,7 +26,7 @@ export interface StoredPayload extends DefinitionKey {
   readonly payload: string;
 }
 
-/** The definitions with `from` whose `onFailure` or `onCancel` is this one. They add themselves when they are defined. */
+/** See `originalsOf`. They add themselves when they are defined. */
 export const originalsField = Symbol.for('mikro-orm-jobs.definition.originals');
 
 /** The job definitions with conversions, by name and version, for calls that get only those strings. */
@@ -90,8 +90,25 @@ function checkedConversion(own: DefinitionKey, name: string, version: string, co
 
 /** Call it for a job definition with `from`. @param failureJobs its `onFailure` and `onCancel` */
 export function registerConversions(definition: DefinitionKey, failureJobs: readonly DefinitionKey[]): void {
+  const isFirst = (each: DefinitionKey) => each.version === '1' && formerNamesOf(each).length === 0;
+  const unchanged = conversionsOf(definition).length > 0 && failureJobs.find(isFirst);
+  if (unchanged) throw unchangedFailureJobError(definition, unchanged);
+
   for (const each of [definition, ...failureJobs]) registered.set(`${each.name}\0${each.version}`, each);
   for (const each of failureJobs) shareConversions(definition, each);
+}
+
+/** A failure job has a copy of the payload, and only its own version tells the releases which shape that has. */
+export function unchangedFailureJobError(original: DefinitionKey, { name, version }: DefinitionKey): Error {
+  const message =
+    `"${name}" gets the payload of "${original.name}", which \`from\` converts. Give "${name}" a new \`version\` too, ` +
+    `and \`from: { '${version}': old => … }\`. If it reads nothing that has changed, write \`old => old\`.`;
+  return new InvalidOptionError('from', 'come with a new version of the failure job', name, { message });
+}
+
+/** The definitions with `from` whose `onFailure` or `onCancel` is this one. */
+export function originalsOf(definition: object): readonly DefinitionKey[] {
+  return (definition as WithConversions)[originalsField] ?? [];
 }
 
 /** Whether this process has a job definition with the name and version `current` that converts `stored`. */
@@ -172,9 +189,9 @@ export function asCurrent<Job extends StoredPayload & { readonly failure?: { rea
   definition: DefinitionKey,
   job: Job,
 ): Job {
-  const { name, version, [originalsField]: originals } = definition as DefinitionKey & WithConversions;
+  const { name, version } = definition;
   const { failure } = job;
-  const original = failure && originals?.find(each => formerNamesOf(each).includes(failure.name));
+  const original = failure && originalsOf(definition).find(each => formerNamesOf(each).includes(failure.name));
   if (job.name === name && job.version === version && original === undefined) return job;
 
   const payload = currentPayload(definition, job);

@@ -230,15 +230,18 @@ function limitsIn(metadata: unknown): Array<DefinitionKey & { readonly limit: Li
 }
 
 /** The names of the executors' own definitions, each with the name that its keys derive from. Never throws. */
-export function storedKeyNames(metadataTexts: readonly unknown[]): Array<{ name: string; keyName: string }> {
+export function storedKeyNames(
+  metadataTexts: readonly unknown[],
+): Array<{ name: string; keyName: string; hasLimit: boolean }> {
   return metadataTexts.flatMap(text => readStored(text, keyNamesIn) ?? []);
 }
 
 function keyNamesIn(metadata: unknown): ReturnType<typeof storedKeyNames> {
-  const { definitions, keyNames = [] } = metadata as ExecutorMetadata;
+  const { definitions, keyNames = [], limits = [] } = metadata as ExecutorMetadata;
 
   return definitions.flatMap(({ name, isConverted }, at) => {
-    return isConverted ? [] : { name, keyName: keyNames.find(({ of }) => of === at)?.name ?? name };
+    const keyName = keyNames.find(({ of }) => of === at)?.name ?? name;
+    return isConverted ? [] : { name, keyName, hasLimit: limits.some(({ of }) => of === at) };
   });
 }
 

@@ -297,6 +297,7 @@ function repaired(job: JobRecord, { repair, priority, queue }: Repair): JobPatch
   return {
     ...(repair !== undefined && { payloadOverride: repair.payload, ...limitKeysOf(repair) }),
     ...(repair?.converts && { name: repair.name, version: repair.version }),
+    ...(repair?.converts?.dedupe && { dedupe: repair.converts.dedupe }),
     ...(priority !== undefined && { priority }),
     ...(queue !== undefined && { queue, initialQueue: job.initialQueue ?? job.queue }),
   };

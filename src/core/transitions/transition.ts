@@ -1,6 +1,7 @@
 import type { JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import type { Compensation } from '../job/cancel-job.ts';
+import type { Dedupe } from '../job/dedupe.ts';
 import { isFinished, type AttemptState, type FailureReason, type JobState, type OnInterrupt } from '../job/states.ts';
 
 /**
@@ -49,6 +50,7 @@ export type JobPatch = Partial<
     readonly heldKey: string | null;
     readonly priority: number;
     readonly payloadOverride: string;
+    readonly dedupe: Dedupe;
     readonly limitKey: string;
     readonly failureLimitKey: string;
     readonly cancelReason: string | null;

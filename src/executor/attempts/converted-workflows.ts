@@ -16,7 +16,8 @@ interface Parts<Em> {
 /** Whether `admitConversion` must decide. A job has no steps before its first attempt. */
 export function needsAdmission<Em>(handlers: HandlerList<Em>, attempt: Attempt): boolean {
   const converter = handlers.converterOf(attempt);
-  if (converter === undefined) return false;
+  // A plain job may have begun as a workflow in a release that was rolled back. A workflow checks its steps itself.
+  if (converter === undefined) return attempt.attempt > 1 && !hasSteps(handlers.of(attempt).definition);
 
   return attempt.attempt > 1 || (hasSteps(converter.definition) && handlers.of(attempt) === converter);
 }
@@ -28,13 +29,13 @@ export function needsAdmission<Em>(handlers: HandlerList<Em>, attempt: Attempt):
  * @returns why the job must wait for another process; null if `handlers.of(attempt)` may run it
  */
 export async function admitConversion<Em>({ store, handlers }: Parts<Em>, attempt: Attempt): Promise<string | null> {
-  const converter = handlers.converterOf(attempt)!;
-  const { definition } = converter;
+  const converter = handlers.converterOf(attempt);
+  const { definition } = converter ?? handlers.of(attempt);
   const steps = await (hasSteps(definition) ? store.steps.history(attempt) : store.steps.historyIfReadable(attempt));
   const begunBy = steps.find(({ name }) => name === cancelRows.converted)?.value;
   const own = `${attempt.name}@${attempt.version}`;
 
-  if (begunBy === convertedRow(definition).value) {
+  if (converter && begunBy === convertedRow(definition).value) {
     handlers.assign(attempt, converter);
     return null;
   }
@@ -60,7 +61,7 @@ async function begin(
     return `It has a signal that only ${own} can read, so it needs that version's handler.`;
   }
 
-  // That handler may be a plain job's, which reads no steps, and would repeat the work of a suspended workflow.
+  // That handler may be a plain job's in version 1.6, which reads no steps, and would repeat the work of a suspended workflow.
   const executors = await store.executors({ onlyActive: true, skipsRunning: true });
   const handlesItself = ({ queues, definitions }: (typeof executors)[number]) => {
     return serves({ queues, definitions: definitions?.filter(each => !each.isConverted) ?? [] }, attempt);
