@@ -24,8 +24,9 @@ import { cancelJobLookup, failureJobLookup, storedKeyNames } from '../core/rules
 export async function refuseChangedKeys(store: Store, definitions: readonly DefinitionKey[]): Promise<void> {
   refuseSharedKeys(definitions);
   const executors = (await store.distinctExecutors(0)).map(({ metadata }) => metadata);
-  for (const each of definitions.flatMap(own => [own, ...originalsOf(own)]))
+  for (const each of definitions.flatMap(own => [own, ...originalsOf(own)])) {
     refuseUnchangedFailureJobs(each, executors);
+  }
 
   const stored = Map.groupBy(storedKeyNames(executors), ({ name }) => name);
 
