@@ -140,6 +140,53 @@ function definitionsDecide(jobsOf: () => Jobs): void {
     expect(await runAfter(day, sum, mail)).toEqual(['mail']);
   });
 
+  test('`withDefaults()` supplies the states that a definition does not name', async () => {
+    const define = (retention: JobRetention | false, name: string) =>
+      defineJob.withDefaults({ retention })<null>()({ name, retention: { failed: '90d', succeeded: undefined } });
+    const all = [define({ succeeded: '365d' }, 'a'), define(false, 'b')];
+    for (const definition of all) await submit(definition);
+    await runAfter(0, ...all);
+
+    expect(await runAfter(31 * day, ...all)).toEqual(['a', 'b']);
+  });
+
+  test('a failed member stays for as long as its owner can be retried', async () => {
+    const [jobs, member] = [jobsOf(), named('member', { failed: '1h' })];
+    const owner = defineWorkflow<null>()({ name: 'owner', steps: ['stage', 'all'] });
+    const fail = () => Promise.reject(new PermanentError('down'));
+    const handlers = [
+      jobs.handler(member, fail),
+      jobs.handler(owner, async job => {
+        await job.transactionalStep('stage', em => job.stageBatch(em, 'all', [member.create(null, { id: 'member' })]));
+        await job.waitForBatch('all', { timeout: '1d' });
+        await fail();
+      }),
+    ];
+    await submit(owner);
+    await jobs.executor({ handlers }).runUntilIdle();
+    expect(await runAfter(2 * day, member)).toEqual(['member', 'owner']);
+
+    await jobs.markSucceeded('owner');
+    expect(await runAfter(day, member)).toEqual(['owner']);
+  });
+
+  test("the descendants that a failed job's retry would bring back stay for as long as that job", async () => {
+    const child = named('child', { cancelled: '1h' });
+    const after = (id: string, parent: string) => child.create(null, { id, after: [{ scope: '', id: parent }] });
+    await jobsOf().submit([mail.create(null, { id: 'a' }), after('b', 'a'), after('c', 'b')]);
+    const failing = jobsOf().handler(mail, () => Promise.reject(new PermanentError('down')));
+    await jobsOf()
+      .executor({ handlers: [failing] })
+      .runUntilIdle();
+    expect(await runAfter(2 * day, child)).toEqual(['a', 'b', 'c']);
+
+    await jobsOf()
+      .scope('')
+      .purge({ states: ['failed'] }, { limit: 'all' });
+    await runAfter(day, child);
+    expect(await runAfter(day, child)).toEqual([]);
+  });
+
   test('a job outlasts its retention while a rate limit counts its attempt', async () => {
     const limit = { key: () => 'bank', rate: { max: 1, per: '3h' } } as const;
     const charge = defineJob<null>()({ name: 'charge', limit, retention: { succeeded: '1m' } });

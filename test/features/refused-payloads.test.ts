@@ -1,6 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { z } from 'zod';
-import { defineJob, defineWorkflow, transactionalBatch, type DefinitionOptions } from '../../src/index.ts';
+import {
+  defineJob,
+  defineWorkflow,
+  RetryAfterError,
+  transactionalBatch,
+  type DefinitionOptions,
+} from '../../src/index.ts';
 import { testJobs } from '../../src/testing/index.ts';
 import { until } from '../support/until.ts';
 import { forEachStore } from './steps/support.ts';
@@ -126,6 +132,71 @@ forEachStore(world => {
     world.clock.advance(5000);
     await world.drain(next);
     expect(ran).toEqual(expected);
+  });
+
+  test('a submission takes the key of a refused job only if its own definition refuses that job too', async () => {
+    const dedupe = { key: 'k' };
+    const { newer, ran, old } = await refused({}, { dedupe });
+    const submit = async (definition: typeof newer) => world.jobs.submit(definition.create('valid', { dedupe }));
+
+    expect(await submit(newer)).toMatchObject({ created: false });
+    expect(await submit(releases().older)).toMatchObject({ created: true });
+    expect(await submit(releases().older)).toMatchObject({ created: false });
+    await world.drain(old);
+    expect(ran).toEqual(['valid']);
+  });
+
+  test('a job that no executor has refused keeps its key', async () => {
+    const { older, newer } = releases();
+    await world.jobs.submit(newer.create(null, { dedupe: { key: 'k' } }));
+
+    expect(await world.jobs.submit(older.create('', { dedupe: { key: 'k' } }))).toMatchObject({ created: false });
+  });
+
+  test("a refused job holds up a schedule with `overlap: 'skip'` only until its payload is corrected", async () => {
+    const { older, newer } = releases();
+    const runWith = async (payload: string | null) => {
+      await world.jobs.recurring.upsert('s', { every: '1h', overlap: 'skip', job: newer.create(payload) });
+      return (await world.jobs.recurring.runNow('s'))!.id;
+    };
+    const first = await runWith(null);
+    await world.drain(world.jobs.handler(older, ignore));
+    expect(await runWith(null)).toBe(first);
+
+    const second = await runWith('valid');
+    expect(second).not.toBe(first);
+    expect(await runWith('other')).toBe(second);
+  });
+
+  test.each([
+    ['5m', 'failed'],
+    ['2h', 'succeeded'],
+  ] as const)('with `expiresAfter: %j`, a job that is accepted after its wait has %s', async (expiresAfter, state) => {
+    const { old, next } = await refused({ expiresAfter });
+    world.clock.advance(4 * minute);
+    await world.drain(old);
+    world.clock.advance(state === 'failed' ? 4 * minute : hour);
+    await world.drain(next);
+
+    expect((await job()).state).toBe(state);
+  });
+
+  test.each([
+    ['5h', ['ab'], { state: 'queued', failureCount: 0 }],
+    ['25h', ['ab', 'a', 'b'], { state: 'failed' }],
+  ] as const)('a `RetryAfterError` of %s from a batch leads to the calls %j', async (wait, expected, member) => {
+    const { older } = releases({ retry: false });
+    const calls: string[] = [];
+    await world.jobs.submit(['a', 'b'].map(id => older.create(id, { id })));
+    const batched = transactionalBatch({ size: 2 }, (_, batch) => {
+      calls.push(batch.map(({ id }) => id).join(''));
+      throw new RetryAfterError(wait);
+    });
+    await world.start([world.jobs.handler(older, batched)]);
+    await until(() => world.eventsOf('attempt_settled').length === 2);
+
+    expect([calls, await job('a'), await job('b')]).toMatchObject([expected, member, member]);
+    if (wait === '5h') expect(await dueInMs('b')).toBe(5 * hour);
   });
 
   test("a payload that isn't JSON fails its job at once", async () => {

@@ -93,17 +93,28 @@ export function raiseJob(t: Tables, [scopeHash, id]: RowKey, { priority, nextRun
   });
 }
 
-/** Takes its key from a job that is too late to start. */
-export function releaseLateHolder(t: Tables, [scopeHash, id]: RowKey, expiry: Expiry, now: Micros): Command {
+/** The SQL form of `isRefused`. */
+export const isRefusedRow = sql`state = 'queued' and failure_reason = 'payload_invalid' and attempt_count = 0`;
+
+/** The payload with which a job runs. */
+export function payloadOfHolder(t: Tables, [scopeHash, id]: RowKey, currentRead?: Raw) {
+  return sql<{ payload: string }>`
+    select coalesce(payload_override, payload) as payload from ${t.job}
+    where scope_hash = ${scopeHash} and id = ${id} ${currentRead ?? sql``}
+  `;
+}
+
+/** Takes its key from a job that is too late to start or, without `expiry`, from a refused one. */
+export function releaseHolder(t: Tables, [scopeHash, id]: RowKey, expiry: Expiry | undefined, now: Micros): Command {
+  const condition = expiry
+    ? sql`state = 'queued' and next_run_at < ${expiryCutoff(expiry, now)} ${expiry.hasSteps ? sql`and attempt_count = 0` : sql``}`
+    : isRefusedRow;
+
   return t.syntax.update({
     table: t.job,
     key: ['scope_hash', 'id'],
     set: { unique_hash: sql`null`, revision: sql`revision + 1` },
-    where: sql`
-      scope_hash = ${scopeHash} and id = ${id} and (
-        state = 'queued' and next_run_at < ${expiryCutoff(expiry, now)} ${expiry.hasSteps ? sql`and attempt_count = 0` : sql``}
-      ) is true
-    `,
+    where: sql`scope_hash = ${scopeHash} and id = ${id} and (${condition}) is true`,
   });
 }
 

@@ -298,6 +298,7 @@ export function toAttempt(row: StartedRow, startedAt: Micros, hasRate = false): 
     trace: toTrace(row),
     startedAt,
     ...(isCrash(row.failure_reason) && { isAfterCrash: true }),
+    ...(row.failure_reason === 'payload_invalid' && { wasRefused: true as const }),
     ...(failure !== null && { failure }),
     ...(row.subject !== null && { subject: row.subject }),
     ...(typeof row.limit_key === 'string' && { limitKey: row.limit_key }),

@@ -17,6 +17,7 @@ import { numberOrNull, snapshotColumns, type JobKeyRow, type RowKey, type Snapsh
 import { oneOf } from './conditions.ts';
 import { Raw, sql, values, type Command, type Selected, type Statement } from './statement.ts';
 import { columnsOf, namesOf, type CountRow, type TableRow, type TableRows } from './table-rows.ts';
+import { isRefusedRow } from './dedupe.ts';
 import type { Tables } from './tables.ts';
 
 const key = ['scope_hash', 'id'] as const;
@@ -323,12 +324,19 @@ export function busyRecurring(t: Tables, keys: readonly RowKey[]) {
   `;
 }
 
-/** Uses `durable_job_recurring_active`. Without partial indexes, sharing one saves every job three index writes. */
+/**
+ * Leaves out the refused jobs of a schedule that was corrected since, because a workflow would wait forever. Uses
+ * `durable_job_recurring_active`. Without partial indexes, sharing one saves every job three index writes.
+ */
 function activeJobs(t: Tables, hash: Statement, id: Statement): Statement {
   return sql`
     from ${t.job} j ${t.syntax.useIndex('durable_job_dedupe')}
     where j.scope_hash = ${hash} and j.recurring_id = ${id} and j.finished_at is null
       ${t.syntax.indexPrefix('j.unique_hash is null and j.dedupe_hash is null')}
+      and (${isRefusedRow} and (
+        select r.name <> j.name or r.version <> j.version or r.payload <> j.payload
+        from ${t.recurring} r where r.scope_hash = j.scope_hash and r.id = j.recurring_id
+      )) is not true
   `;
 }
 

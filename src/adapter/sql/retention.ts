@@ -71,6 +71,16 @@ export function unlessResultIsNeeded(t: Tables, dependenciesBy: DependenciesBy, 
   return sql`and (j.result is null or not ${hasChild(t, dependenciesBy, mayReadResults(sql`c`, now))})`;
 }
 
+/** An `and` condition on the job `j` that leaves out a descendant which the retry of a failed job would bring back. */
+export function unlessRetriedWithParent(t: Tables, dependenciesBy: DependenciesBy): Statement {
+  return sql`and (case when j.failure_reason = 'cancelled_by_parent' and (
+    select 1 ${dependenciesBy(t, 'job_id', { scopeHash: 'j.scope_hash', id: 'j.id' })} and (
+      select p.state = 'failed' or p.failure_reason = 'cancelled_by_parent'
+      from ${t.job} p where p.scope_hash = d.scope_hash and p.id = d.parent_id
+    ) limit 1
+  ) = 1 then null else 1 end) is not null`;
+}
+
 /** Whether the job with this alias is active, or may be retried within `resultGraceMs`. */
 export function mayReadResults(job: Statement, now: Micros): Statement {
   const since = now - microsOfMs(resultGraceMs);

@@ -3,7 +3,7 @@ import { InsertRefusedError, ParentNotFoundError } from '../../core/basics/error
 import { keyText } from '../../core/basics/job-key.ts';
 import { slicesOf } from '../../core/basics/slices.ts';
 import { compareTexts } from '../../core/basics/text.ts';
-import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
+import { definedOf, isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/option-checks.ts';
 import type { JobSnapshot, StageResult } from '../../core/job/snapshot.ts';
 import { hasGeneratedId, type Submission } from '../../core/job/submission.ts';
@@ -11,13 +11,14 @@ import {
   assertSameRequest,
   creationTimeOf,
   expiryOfHolder,
+  isRefused,
   orderedKeysOf,
   parentsByKey,
   refuseCircle,
   type RequestFields,
 } from '../../core/rules/insert-rules.ts';
 import { raiseBy } from '../../core/transitions/merge.ts';
-import { raiseJob, releaseLateHolder } from '../sql/dedupe.ts';
+import { payloadOfHolder, raiseJob, releaseHolder } from '../sql/dedupe.ts';
 import { insertDependencies, missingParents } from '../sql/dependencies.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import {
@@ -125,7 +126,7 @@ async function storeChunk(to: Target, chunk: readonly Item[], clock: CreationClo
 
   await insertPending(to, chunk);
   if (chunk.some(isDuplicate)) {
-    await releaseLateHolders(to, chunk, clock.now());
+    await releaseHolders(to, chunk, clock.now());
     await insertPending(to, chunk);
   }
 }
@@ -144,13 +145,18 @@ async function insertPending(to: Target, chunk: readonly Item[]): Promise<void> 
   }
 }
 
-/** Makes the items pending again whose key is held by a job that is going to expire. */
-async function releaseLateHolders({ run, tables }: Target, items: readonly Item[], now: Micros): Promise<void> {
+/**
+ * Makes the items pending again whose key is held by a job that is going to expire, or that is refused. The item's
+ * definition must refuse it too: during a deployment, the holder is valid for the new release, and both would run.
+ */
+async function releaseHolders({ run, tables }: Target, items: readonly Item[], now: Micros): Promise<void> {
   for (const item of items.filter(isDuplicate)) {
     const { job } = item.result!;
     const expiry = expiryOfHolder(item.submission, { ...job, nextRunAt: microsOf(job.nextRunAt) }, now);
-    if (expiry !== undefined) {
-      await run(releaseLateHolder(tables, [item.row.scope_hash, job.id], expiry, now));
+    const key = [item.row.scope_hash, job.id] as const;
+    const [refused] = isRefused(job) ? await run(payloadOfHolder(tables, key, run.currentRead)) : [];
+    if (expiry || (refused && definedOf(item.submission.dedupe)?.accepts?.({ ...job, ...refused }) === false)) {
+      await run(releaseHolder(tables, key, expiry, now));
       item.result = null;
     }
   }

@@ -19,6 +19,7 @@ import {
   hasExpired,
   mayReadResults,
   unlessResultIsNeeded,
+  unlessRetriedWithParent,
   type ExpiredPage,
   type ExpiredRow,
 } from '../sql/retention.ts';
@@ -56,8 +57,9 @@ export class FinishedJobs {
     const forLimits = await unlessSpared({ session: this.#session, dialect: this.#dialect }, policy, now);
     const forBatches = await unlessMember({ session: this.#session, dialect: this.#dialect }, now);
     const forChildren = unlessResultIsNeeded(this.#session.tables, this.#dialect.dependenciesBy, now);
+    const forParents = unlessRetriedWithParent(this.#session.tables, this.#dialect.dependenciesBy);
 
-    return this.#expired.prune(policy, sql`${forLimits} ${forBatches} ${forChildren}`, now);
+    return this.#expired.prune(policy, sql`${forLimits} ${forBatches} ${forChildren} ${forParents}`, now);
   }
 
   /** @returns the number of deleted jobs */
@@ -247,8 +249,8 @@ class ExpiredJobs {
 }
 
 /**
- * An `and` condition on the job `j` that leaves out the members of an active job's batches, and the results that a
- * retry of their owner may read. Empty if there is no batch.
+ * An `and` condition on the job `j` that leaves out the members of an active job's batches, and the failures and
+ * results that a retry of their owner may read. A deleted failure would count as cancelled. Empty if there is no batch.
  */
 async function unlessMember(
   { session, dialect }: Pick<StoreDeps, 'session' | 'dialect'>,
@@ -260,7 +262,8 @@ async function unlessMember(
   }
 
   const job = { scopeHash: 'j.scope_hash', id: 'j.id' };
-  const isNeeded = sql`(o.finished_at is null or (j.result is not null and ${mayReadResults(sql`o`, now)}))`;
+  const isFailure = sql`j.state in ('failed', 'interrupted') and o.state <> 'succeeded'`;
+  const isNeeded = sql`(o.finished_at is null or (${isFailure}) or (j.result is not null and ${mayReadResults(sql`o`, now)}))`;
   // PostgreSQL expects `is not null` to hold for nearly all rows. With `not`, it would plan to read every expired job.
   return sql`and (case when ${hasOwner(tables, dialect.dependenciesBy, job, isNeeded)} then null else 1 end) is not null`;
 }

@@ -12,6 +12,8 @@ export interface PayloadWait {
   readonly since: Micros;
   /** From then on, a refusal fails the job. Infinity for a workflow. */
   readonly until: Micros;
+  /** The original deadline of `expiresAfter`, which also binds a process that accepts the payload. */
+  readonly expiresAt: Micros;
 }
 
 const longestWait: Micros = 3_600_000_000;
@@ -20,8 +22,8 @@ const longestWait: Micros = 3_600_000_000;
 export function payloadWaitOf(job: JobSnapshot | null, attempt: Attempt, definition: object, now: Micros): PayloadWait {
   const stored = job?.failureReason === 'payload_invalid' && storedWait.exec(job.lastError ?? '');
   if (stored) {
-    const [since, until] = [stored[1], stored[2]].map(time => (time ? microsOf(new Date(time)) : Infinity));
-    return { since: since!, until: until! };
+    const [since, until, expiresAt] = stored.slice(1).map(time => (time ? microsOf(new Date(time)) : Infinity));
+    return { since: since!, until: until!, expiresAt: expiresAt! };
   }
 
   // Each try moves the due time, from which `expiresAfter` counts, so the wait must end by the original deadline.
@@ -30,15 +32,16 @@ export function payloadWaitOf(job: JobSnapshot | null, attempt: Attempt, definit
   const expiresAt = mayExpire ? attempt.scheduledFor + microsOfMs(expiry.afterMs) : Infinity;
   const until = hasSteps(definition) ? Infinity : Math.min(now + longestWait, attempt.retryUntil ?? Infinity);
 
-  return { since: now, until: Math.min(until, expiresAt) };
+  return { since: now, until: Math.min(until, expiresAt), expiresAt };
 }
 
 /** The job's `lastError`. Its last line stores the wait, because a claim keeps that column and an operator's retry clears it. */
-export function refusalText(error: unknown, { since, until }: PayloadWait): string {
-  const end = until === Infinity ? '' : ` until ${dateOf(until).toISOString()}`;
+export function refusalText(error: unknown, { since, until, expiresAt }: PayloadWait): string {
+  const part = (label: string, time: Micros) => (time === Infinity ? '' : `${label} ${dateOf(time).toISOString()}`);
+  const end = part(' until', until) + part('; expires', expiresAt);
   const line = `\nRefused since ${dateOf(since).toISOString()}; waiting for another release${end}`;
 
   return cutToBytes(errorText(error), maxErrorBytes - line.length) + line;
 }
 
-const storedWait = /\nRefused since (\S+Z); waiting for another release(?: until (\S+Z))?$/;
+const storedWait = /\nRefused since (\S+Z); waiting for another release(?: until (\S+Z))?(?:; expires (\S+Z))?$/;

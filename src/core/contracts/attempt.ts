@@ -52,6 +52,8 @@ export interface Attempt extends AttemptRef, StoredOptions {
   readonly failure?: JobFailure;
   /** @internal The limit key with which the job was stored. Absent if its definition had no `limit`. */
   readonly limitKey?: string;
+  /** @internal Set if an executor refused the payload at the last claim. */
+  readonly wasRefused?: true;
   /** @internal Set if the job started under a rate limit, which keeps all its rows whatever its `keep`. */
   readonly hasRate?: true;
 }

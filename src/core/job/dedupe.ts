@@ -3,7 +3,8 @@ import { InvalidSubmissionError } from '../basics/errors.ts';
 import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import { sha256 } from '../basics/text.ts';
-import { withExpiry, type Expiry } from './expiry.ts';
+import type { StoredPayload } from './conversions.ts';
+import type { Expiry } from './expiry.ts';
 import { readStored } from './stored-fields.ts';
 import { asSubmission, checkedName } from './option-checks.ts';
 
@@ -56,6 +57,16 @@ export interface DefinedDedupe {
   readonly keyName?: string;
   readonly hasSignals?: boolean;
   readonly expiry?: Expiry | undefined;
+  /** Whether the definition can run a stored job. */
+  readonly accepts?: (stored: StoredPayload) => boolean;
+}
+
+/** A registered symbol, so that the ESM and CommonJS copies of this package share it. */
+const definedField = Symbol.for('mikro-orm-jobs.dedupe.defined');
+
+/** The definition's part of a submission's `dedupe`, which is neither stored nor shown. */
+export function definedOf(dedupe: Dedupe | undefined): DefinedDedupe | undefined {
+  return (dedupe as { readonly [definedField]?: DefinedDedupe } | undefined)?.[definedField];
 }
 
 /** @throws InvalidSubmissionError if the option is invalid, or can't be combined with another one of the submission */
@@ -63,8 +74,9 @@ export function checkedDedupe(
   options: DedupeOptions,
   { after }: { readonly after: readonly string[] },
   hasExplicitId: boolean,
-  { name, keyName = name, hasSignals, expiry }: DefinedDedupe,
+  defined: DefinedDedupe,
 ): Dedupe {
+  const { name, keyName = name, hasSignals, expiry } = defined;
   const dedupe = resolveDedupe(options, keyName === name ? undefined : keyName);
   if (dedupe.while === 'waiting' && (hasExplicitId || after.length > 0)) {
     throw new InvalidSubmissionError(hasExplicitId ? 'id' : 'after', `be omitted with ${whyMergeable}`);
@@ -80,7 +92,7 @@ export function checkedDedupe(
     throw new InvalidSubmissionError('dedupe', rule);
   }
 
-  return expiry === undefined ? dedupe : Object.freeze(withExpiry({ ...dedupe }, expiry));
+  return Object.freeze(Object.defineProperty({ ...dedupe }, definedField, { value: defined }));
 }
 
 const whyMergeable = "`dedupe.while: 'waiting'` or `dedupe.replace`, because a merge may delete the job";

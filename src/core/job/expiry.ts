@@ -41,12 +41,7 @@ export function expiryFields(expiry: Expiry | undefined): object {
   return expiry === undefined ? {} : { [expiryField]: expiry };
 }
 
-/** Lets `expiryOf()` read the expiry from an object, which neither stores nor shows it. */
-export function withExpiry<T extends object>(target: T, expiry: Expiry): T {
-  return Object.defineProperty(target, expiryField, { value: expiry });
-}
-
-/** Takes a definition, or the `dedupe` of its submission. Undefined without `expiresAfter`. */
+/** Undefined without `expiresAfter`. */
 export function expiryOf(definition: object): Expiry | undefined {
   return (definition as { readonly [expiryField]?: Expiry })[expiryField];
 }

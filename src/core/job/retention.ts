@@ -44,6 +44,18 @@ export function retentionFields({ retention, onFailure, onCancel }: Options): ob
   return { [retentionField]: periods };
 }
 
+/** Applies a default `retention` state by state, because a deletion is final. Leaves an invalid option to its check. */
+export function mergedRetention(defaults: unknown, own: JobRetention | false | undefined): unknown {
+  if (own === undefined) return defaults;
+  if (defaults === undefined || typeof own !== 'object' || own === null) return own;
+
+  const omitted = finishedStates.filter(state => own[state] === undefined);
+  return {
+    ...own,
+    ...Object.fromEntries(omitted.map(state => [state, defaults && (defaults as JobRetention)[state]])),
+  };
+}
+
 /** The states that a definition's `retention` names; undefined without that option. */
 export function retentionOf(definition: object): RetentionMs | undefined {
   return (definition as { [retentionField]?: RetentionMs })[retentionField];

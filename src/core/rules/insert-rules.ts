@@ -2,9 +2,10 @@ import { InvalidSubmissionError, JobIdentityConflictError, type IdentityDifferen
 import { keyText, type JobKey } from '../basics/job-key.ts';
 import type { Micros } from '../basics/clock.ts';
 import { convertsTo } from '../job/converts-to.ts';
-import { expiryOf, isTooLate, type Expiry } from '../job/expiry.ts';
+import { definedOf } from '../job/dedupe.ts';
+import { isTooLate, type Expiry } from '../job/expiry.ts';
 import { orderedKeyOf, type LimitKeys } from '../job/limit.ts';
-import type { Matched } from '../job/snapshot.ts';
+import type { JobSnapshot, Matched } from '../job/snapshot.ts';
 import type { JobState } from '../job/states.ts';
 import type { Submission } from '../job/submission.ts';
 
@@ -48,8 +49,13 @@ export function expiryOfHolder(
   holder: { readonly state: JobState; readonly nextRunAt: Micros; readonly attemptCount: number },
   now: Micros,
 ): Expiry | undefined {
-  const expiry = dedupe && expiryOf(dedupe);
+  const expiry = definedOf(dedupe)?.expiry;
   return expiry && holder.state === 'queued' && isTooLate(holder, expiry, now) ? expiry : undefined;
+}
+
+/** Whether a job that has never started waits for a release that accepts its payload. */
+export function isRefused(job: Pick<JobSnapshot, 'state' | 'failureReason' | 'attemptCount'>): boolean {
+  return job.state === 'queued' && job.failureReason === 'payload_invalid' && job.attemptCount === 0;
 }
 
 /** A submission, and the job that it created or matched. */

@@ -8,6 +8,7 @@ import type { Store } from '../../core/contracts/store.ts';
 import { eventAttempt } from '../../core/events/events.ts';
 import type { Problems } from '../../core/events/problems.ts';
 import { payloadWaitOf, refusalText } from '../../core/attempts/refused-payload.ts';
+import { expiryMessage, expiryOf } from '../../core/job/expiry.ts';
 import { hasSteps } from '../../core/job/steps.ts';
 
 /** Short at first, because during a rolling deployment another process can already run the job. */
@@ -68,6 +69,14 @@ export class UnfitJobs {
     const code = hasSteps(definition) ? 'workflow_unknown' : 'payload_refused';
     const nextRunAt = Math.min(this.postpone(code, attempt, error, wait.since), wait.until);
     return { ...invalid, wait: { nextRunAt, error: refusalText(error, wait) } };
+  }
+
+  /** The outcome of a job with `expiresAfter` whose refusals have moved it past its deadline, or null. Never rejects. */
+  async expire(attempt: Attempt, definition: object): Promise<(Outcome & { kind: 'payload_invalid' }) | null> {
+    const job = await this.#parts.store.get(attempt).catch(() => null);
+    const isLate = attempt.startedAt > payloadWaitOf(job, attempt, definition, attempt.startedAt).expiresAt;
+
+    return isLate ? { kind: 'payload_invalid', error: new Error(expiryMessage(expiryOf(definition)!)) } : null;
   }
 
   /**

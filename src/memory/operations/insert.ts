@@ -1,7 +1,7 @@
 import { dateOf, type CreationClock, type Micros } from '../../core/basics/clock.ts';
 import { ParentNotFoundError } from '../../core/basics/errors.ts';
 import type { JobKey } from '../../core/basics/job-key.ts';
-import { isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
+import { definedOf, isMergeable, parentMayBeMerged } from '../../core/job/dedupe.ts';
 import { parentWontRemain } from '../../core/job/option-checks.ts';
 import type { Matched, StageResult } from '../../core/job/snapshot.ts';
 import { holdingStates, isFinished } from '../../core/job/states.ts';
@@ -11,6 +11,7 @@ import {
   creationTimeOf,
   expiryOfHolder,
   isOrdered,
+  isRefused,
   parentsByKey,
   refuseCircle,
   type RequestFields,
@@ -95,7 +96,7 @@ export function raiseHolders(
   });
 }
 
-/** The job that holds the key of a new one. A job that is going to expire gives the key up instead. */
+/** The job that holds the key of a new one. One that is going to expire, or is refused, gives the key up instead. */
 export function holderFor(
   { jobs }: MemoryDatabase,
   job: Pick<Submission, 'dedupe'>,
@@ -103,7 +104,9 @@ export function holderFor(
   now: Micros,
 ): StoredJob | undefined {
   const holder = heldKey === null ? undefined : jobs.holderOf(heldKey);
-  if (holder === undefined || expiryOfHolder(job, holder, now) === undefined) {
+  const refused = holder && isRefused(holder) && { ...holder, payload: holder.payloadOverride ?? holder.payload };
+  const isUnfit = refused && definedOf(job.dedupe)?.accepts?.(refused) === false;
+  if (holder === undefined || !(isUnfit || expiryOfHolder(job, holder, now))) {
     return holder;
   }
 

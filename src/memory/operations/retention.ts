@@ -33,10 +33,22 @@ export function pruneJobs(database: MemoryDatabase, policy: SharedPrunePolicy, n
     .flatMap(state => database.jobs.inState(state).filter(job => hasExpired(job, state)))
     .filter(job => database.ownersOf(job).every(({ state }) => isFinished(state)))
     .filter(job => job.result === undefined || !hasReader(database, job, now))
+    .filter(job => !isNeededForRetry(database, job))
     .filter(job => !isSpared(job, spared))
     .sort((a, b) => a.finishedAt! - b.finishedAt!);
 
   return deleteFinishedJobs(database, kept, limit, now).length;
+}
+
+/** An owner's retry counts its failed members, and a failed job's retry brings back its cancelled descendants. */
+function isNeededForRetry(database: MemoryDatabase, job: StoredJob): boolean {
+  if (job.failureReason === 'cancelled_by_parent') {
+    const parents = job.after.map(id => database.jobs.get({ scope: job.scope, id }));
+    return parents.some(parent => parent?.state === 'failed' || parent?.failureReason === 'cancelled_by_parent');
+  }
+
+  const isFailure = job.state === 'failed' || job.state === 'interrupted';
+  return isFailure && database.ownersOf(job).some(({ state }) => state !== 'succeeded');
 }
 
 function hasReader(database: MemoryDatabase, job: StoredJob, now: Micros): boolean {

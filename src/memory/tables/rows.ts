@@ -383,6 +383,7 @@ export function attemptOf(job: StoredJob, token: string, startedAt: Micros): Att
     trace: job.trace,
     startedAt,
     ...(isCrash(job.failureReason) && { isAfterCrash: true }),
+    ...(job.failureReason === 'payload_invalid' && { wasRefused: true as const }),
     ...(job.failure !== undefined && { failure: job.failure }),
     ...(job.limitKey !== undefined && { limitKey: job.limitKey }),
   });

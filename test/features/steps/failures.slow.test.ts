@@ -103,13 +103,19 @@ forEachStore(world => {
     expect(await runToEnd(await given(world, job => job.step('a', () => fail(error), options)))).toEqual(seconds);
   });
 
-  test("the job's retry for one step waits for the `RetryAfterError` of a step beside it", async () => {
-    const step = (job: Flow, name: 'a' | 'b', error: Error) => job.step(name, () => job.attempt > 1 || fail(error));
-    const both = async (job: Flow) =>
-      void (await Promise.all([step(job, 'a', new Error('busy')), step(job, 'b', new RetryAfterError('5h'))]));
+  test.each([
+    ['5h', [18_000]],
+    ['30d', []],
+  ] as const)(
+    "the job's retry for one step follows the `RetryAfterError` of %s of a step beside it",
+    async (wait, seconds) => {
+      const step = (job: Flow, name: 'a' | 'b', error: Error) => job.step(name, () => job.attempt > 1 || fail(error));
+      const both = async (job: Flow) =>
+        void (await Promise.all([step(job, 'a', new Error('busy')), step(job, 'b', new RetryAfterError(wait))]));
 
-    expect(await runToEnd(await given(world, both))).toEqual([18_000]);
-  });
+      expect(await runToEnd(await given(world, both))).toEqual(seconds);
+    },
+  );
 
   test.each([{}, { maxAttempts: 0 }, { maxAttempts: 1, retries: 1 }, { maxAttempts: 1, retry: { lifetime: 1 } }])(
     'the step options %j are refused',
