@@ -10,7 +10,6 @@ import { adminOf, type Admin } from '../admin/admin.ts';
 import { checkedClock, SettableClock, systemClock, type Clock } from '../core/basics/clock.ts';
 import { controlOf, type Control } from '../admin/control.ts';
 import { deadLettersOf, type DeadLetters } from '../admin/dead-letters.ts';
-import { callingAttempt } from '../core/job/calling-attempt.ts';
 import { RunningParts } from '../core/loops/running-parts.ts';
 import type { StopOnSignalsOptions } from '../core/loops/stop-on-signals.ts';
 import type { AnyDefinition } from '../core/job/definition.ts';
@@ -133,7 +132,10 @@ export class MemoryJobs extends WithoutScope {
     this[testBench] = new MemoryTestBench(database, stores, environment, { clock, logger, stage });
     this.store = jobs;
     this.#jobs = jobs;
-    this.#withStores = async (_, work) => work({ jobs, queues, limits, recurring, events, logger });
+    this.#withStores = async (_, work) => {
+      const call = () => work({ jobs, queues, limits, recurring, events, logger });
+      return this[testBench].around?.(call) ?? call();
+    };
     this.queues = queueControlOf(this.#withStores);
     this.limits = limitControlOf(this.#withStores, clock);
     this.admin = adminOf(this.#withStores, clock);
@@ -242,11 +244,9 @@ export class MemoryJobs extends WithoutScope {
     return new Executor(this.#executorHost, handlers, { ...others, lease }, middleware);
   }
 
-  /** Stops all executors, watches and waits of this instance, like `Jobs.stop()`. */
-  async stop(): Promise<void> {
-    const isAwaitedByStop = callingAttempt.get()?.hasEnded === false || handlerTransaction.get()?.isOpen;
-    const stopped = this.#running.stop();
-    if (!isAwaitedByStop) await stopped;
+  /** Stops all executors and watches of this instance, like `Jobs.stop()`. */
+  stop(): Promise<void> {
+    return this.#running.stop();
   }
 
   /** Calls `stop()` at SIGTERM and SIGINT, or at `signals`, and then exits, like `Jobs.stopOnSignals()`. */

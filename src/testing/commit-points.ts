@@ -1,5 +1,5 @@
-// Wraps the calls after which an inline run starts jobs. The wrappers are installed by the first `inline()`, so that
-// production code has no hook for them. They stay, and only forward while no inline run is active.
+// Wraps the calls after which an inline run starts jobs. Each `inline()` installs the wrappers that are missing, because
+// restoring a spy removes one. They stay, and only forward while no inline run is active.
 import { jobPoll, type JobPoll } from '../admin/jobs/job-poll.ts';
 import type { TestBench } from '../core/contracts/test-bench.ts';
 
@@ -13,14 +13,14 @@ export interface CommitObserver {
 /** The parts of an EntityManager that are used here, without importing MikroORM. */
 interface Manager {
   /** A mock lacks it. */
-  readonly driver?: { getConnection?(type: 'write'): object | undefined };
+  readonly driver?: { getConnection?(type: 'write'): { commit: object } | undefined };
 }
 
 type Wrapper = (call: () => Promise<unknown>, args: readonly unknown[], target: unknown) => unknown;
 
 /** By ORM, because its `Jobs` instances share their tables, and a test may create a new one. */
 const observers = new WeakMap<object, { readonly observer: CommitObserver; readonly bench: TestBench<never> }>();
-const wrapped = new WeakSet<object>();
+const wrappers = new WeakSet<object>();
 
 export function observerOf(bench: TestBench<never>): CommitObserver | undefined {
   return observers.get(keyOf(bench))?.observer;
@@ -33,8 +33,6 @@ export function stopObserving(bench: TestBench<never>): void {
 /** Reports the calls of `jobs`, and of its ORM, that may commit. */
 export function observeCommits(jobs: object, bench: TestBench<never>, observer: CommitObserver): void {
   observers.set(keyOf(bench), { observer, bench });
-  if (!isFirstTime(jobs)) return;
-
   wrapJobs(jobs as Record<string, object>, bench);
   if (bench.orm === undefined) {
     wrapConnectionsOfMemory(jobs, bench);
@@ -47,10 +45,6 @@ function keyOf(bench: TestBench<never>): object {
   return (bench.orm?.em as Manager | undefined)?.driver ?? bench;
 }
 
-function isFirstTime(target: object): boolean {
-  return !wrapped.has(target) && Boolean(wrapped.add(target));
-}
-
 function wrapJobs(jobs: Record<string, object>, bench: TestBench<never>): void {
   const { orm } = bench;
   const committing: Wrapper = call => observerOf(bench)?.around(call) ?? call();
@@ -59,10 +53,7 @@ function wrapJobs(jobs: Record<string, object>, bench: TestBench<never>): void {
     orm?.isInTransaction(em) ? call() : (observerOf(bench)?.around(call, orm !== undefined) ?? call());
 
   wrap(jobs, ['submit', 'stageAndFlush'], enqueuing);
-  wrap(jobs, ['scope'], call => wrappedCopy(call(), committing, ['in', 'watch']));
-  for (const name of ['admin', 'deadLetters', 'queues', 'limits']) {
-    jobs[name] = wrappedCopy(jobs[name]!, committing);
-  }
+  bench.around = call => observerOf(bench)?.around(call) as ReturnType<typeof call> | undefined;
   if (orm !== undefined) {
     wrap(jobs.unitOfWork!, ['execute', 'consume', 'consumeBatch'], committing);
     jobs.outbox = Object.freeze(wrap({ ...jobs.outbox }, ['addAndFlush'], enqueuing));
@@ -73,8 +64,6 @@ function wrapJobs(jobs: Record<string, object>, bench: TestBench<never>): void {
 }
 
 function wrapManagers(prototype: object): void {
-  if (!isFirstTime(prototype)) return;
-
   const observed = (em: unknown) => observers.get((em as Manager).driver!);
   // A call inside a transaction keeps its own promise, by which the commit sees whether a rejection was handled.
   wrap(prototype, ['transactional', 'flush'], (call, _, em) => {
@@ -94,7 +83,8 @@ function wrapConnectionsOfMemory(jobs: object, bench: TestBench<never>): void {
     const connection = (em as Manager | null | undefined)?.driver?.getConnection?.('write');
     if (connection !== undefined && (em as { isInTransaction(): boolean }).isInTransaction()) {
       if (!connections.has(connection)) {
-        wrap(connection, ['commit'], commit => observerOf(bench)?.around(commit) ?? commit());
+        // Each `MemoryJobs` adds its own wrapper.
+        connection.commit = wrapped(connection.commit, commit => observerOf(bench)?.around(commit) ?? commit());
       }
       connections.add(connection);
     }
@@ -102,20 +92,23 @@ function wrapConnectionsOfMemory(jobs: object, bench: TestBench<never>): void {
   });
 }
 
-function wrappedCopy(control: object, wrapper: Wrapper, except: readonly string[] = []): object {
-  const names = Object.keys(control).filter(name => !except.includes(name));
-  return Object.freeze(wrap({ ...control }, names, wrapper));
-}
-
 function wrap<T extends object>(target: T, names: readonly string[], wrapper: Wrapper): T {
   for (const name of names) {
     const original: unknown = Reflect.get(target, name);
-    if (typeof original !== 'function') continue;
-
-    Reflect.set(target, name, function (this: unknown, ...args: unknown[]) {
-      return wrapper(() => Reflect.apply(original, this, args) as Promise<unknown>, args, this);
-    });
+    if (typeof original === 'function' && !wrappers.has(original)) {
+      Reflect.set(target, name, wrapped(original, wrapper));
+    }
   }
 
   return target;
+}
+
+/** A proxy, so that a spy keeps its properties. */
+function wrapped(original: object, wrapper: Wrapper): object {
+  const proxy = new Proxy(original as () => Promise<unknown>, {
+    apply: (call, self, args) => wrapper(() => Reflect.apply(call, self, args) as Promise<unknown>, args, self),
+  });
+  wrappers.add(proxy);
+
+  return proxy;
 }

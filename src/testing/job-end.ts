@@ -41,7 +41,10 @@ export class JobEnd {
   async isReached(stores: TestStores): Promise<boolean> {
     const job = await stores.store().get(this.#key);
     if (job === null && this.#job === undefined) {
-      throw new JobBlockedError(this.#key, 'It does not exist. Check its id and scope.');
+      throw new JobBlockedError(
+        this.#key,
+        "It does not exist. Check its id and scope, and whether `keep: 'nothing'` has deleted it.",
+      );
     }
 
     // `keep: 'nothing'` deletes a job when it succeeds.

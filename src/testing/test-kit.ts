@@ -1,3 +1,4 @@
+import { jobPoll, type JobPoll } from '../admin/jobs/job-poll.ts';
 import type { Instant } from '../core/input/instant.ts';
 import { checkedInstant } from '../core/job/option-checks.ts';
 import { dateOf, latestInstant, microsOfMs, type SettableClock } from '../core/basics/clock.ts';
@@ -77,6 +78,8 @@ export function testJobs<Em>(jobs: { readonly [testBench]: TestBench<Em> }): Tes
   }
 
   stopInline(bench);
+  // An earlier test may have called `jobs.stop()`.
+  (Reflect.get(jobs, jobPoll) as JobPoll).running.resumeWatches();
   bench.clock.restore();
   const start = { at: bench.clock.now() };
   bench.clock.set(start.at);

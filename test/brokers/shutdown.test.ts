@@ -66,7 +66,7 @@ describeWith(nats.program, nats.find() !== null && drivers.includes('postgresql'
     expect(await jobStates()).toEqual({ 'of-message': 'queued' });
   });
 
-  test('commits the message whose handler awaits `jobs.stop()`', async () => {
+  test('commits the message whose handler calls `jobs.stop()`', async () => {
     const child = await start(['stop inside', 'only consumer'], ['message runs']);
     child.process.stdin!.write('finish\n');
 

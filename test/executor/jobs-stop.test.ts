@@ -2,10 +2,11 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { mock } from 'node:test';
 import { RunningParts } from '../../src/core/loops/running-parts.ts';
 import { nextTurn } from '../../src/core/loops/waiting.ts';
-import { defineJob, jobEntities, Jobs, transactionalBatch } from '../../src/index.ts';
+import { defineJob, jobEntities, Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
+import { testJobs } from '../../src/testing/index.ts';
 import { createOrm, dropOrm, type TestOrm } from '../support/orm.ts';
-import { latch } from './support/latch.ts';
+import { latch, turns } from './support/latch.ts';
 import { Log } from './support/log.ts';
 
 const work = defineJob<object>()({ name: 'work' });
@@ -56,16 +57,28 @@ describe.each(['Jobs', 'MemoryJobs'])('%s.stop()', kind => {
     expect(await jobs.wait('b', { timeout: '10s' })).toMatchObject({ state: 'succeeded' });
   });
 
-  test.each([
-    ['a handler', () => executorOf(() => jobs.stop())],
-    ['a handler after its commit', () => executorOf(job => job.transactional(async () => {}).then(() => jobs.stop()))],
-    ['a batch', () => executorOf(transactionalBatch({}, () => jobs.stop()))],
-  ])('does not wait for %s that awaits it', async (_, create) => {
-    await create().start();
-    await log.until('executor_stopped');
+  test('waits for a handler whose async context it inherits, as a listener for its stray error does', async () => {
+    const [stopping, gate] = [Promise.withResolvers<void>(), latch()];
+    await executorOf(() => {
+      stopping.resolve(jobs.stop());
+      void turns(100).then(() => gate.open());
+      return gate.opened;
+    }).start();
 
+    await stopping.promise;
+
+    expect(log.of('executor_stopped')).toHaveLength(1);
     expect(await stateOf('a')).toBe('succeeded');
-    expect(log.troubles).toEqual([]);
+  });
+
+  test('gives up on a handler that awaits it after `drainTimeout` and `abortGrace`', async () => {
+    const stopped = latch();
+    const handlers = [jobs.handler(work, () => jobs.stop().then(() => stopped.open()))];
+    await jobs.executor({ handlers, drainTimeout: '10ms', abortGrace: '10ms' }).start();
+
+    await stopped.opened;
+
+    expect(log.of('executor_stopped')).toHaveLength(1);
   });
 
   test('ends the watches until an executor starts again', async () => {
@@ -88,21 +101,29 @@ describe.each(['Jobs', 'MemoryJobs'])('%s.stop()', kind => {
     expect(states.at(-1)).toBe('succeeded');
   });
 
-  test('gives a wait 10 more seconds, and leaves a later one its own timeout', async () => {
-    await jobs.submit(work.create({}, { id: 'b' }));
-    const [ending, endless] = ['a', 'b'].map(id => jobs.wait(id, { timeout: '1h' }));
+  test('leaves a wait its own timeout', async () => {
+    const waiting = jobs.wait('a', { timeout: '1h' });
+    await turns(100);
 
     mock.timers.enable({ apis: ['setTimeout'] });
     await jobs.stop();
-    const later = jobs.wait('b', { timeout: '1h' });
-    await nextTurn();
+    mock.timers.tick(60_000);
+    mock.timers.reset();
+    await turns(100);
     await jobs.cancel('a');
-    expect(await ending).toMatchObject({ state: 'cancelled' });
-    mock.timers.tick(10_000);
 
-    await expect(endless).rejects.toMatchObject({ code: 'WAIT_TIMEOUT' });
-    await jobs.cancel('b');
-    expect(await later).toMatchObject({ state: 'cancelled' });
+    expect(await waiting).toMatchObject({ state: 'cancelled' });
+  });
+
+  test('leaves watches working in the next test', async () => {
+    await jobs.stop();
+    testJobs(jobs);
+    const watch = jobs.watch('a');
+    await watch.next();
+
+    await jobs.cancel('a');
+
+    expect(await Array.fromAsync(watch)).toMatchObject([{ state: 'cancelled' }]);
   });
 });
 

@@ -2,7 +2,15 @@ import { describe, expect, jest, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/core';
 import { Inject, Injectable, Scope } from '@nestjs/common';
 import { REQUEST } from '@nestjs/core';
-import { defineMessage, Jobs, type Consumed, type Message, type OutgoingMessage, type Unit } from '../../src/index.ts';
+import {
+  defineJob,
+  defineMessage,
+  Jobs,
+  type Consumed,
+  type Message,
+  type OutgoingMessage,
+  type Unit,
+} from '../../src/index.ts';
 import { ConsumeMessage, JobsHealth } from '../../src/nestjs/index.ts';
 import { latch, turns } from '../executor/support/latch.ts';
 import { Log } from '../executor/support/log.ts';
@@ -108,6 +116,23 @@ test.each([
   await stop(app.get(Jobs));
 
   await eventually(() => broker.log.includes('stopped'));
+});
+
+test('a shutdown stops the consumers while a job still runs', async () => {
+  const [broker, began, gate] = [new Broker(), latch(), latch()];
+  const slow = defineJob<null>()({ name: 'slow' });
+  const app = await shop.start([Refunds], { broker });
+  const jobs = app.get(Jobs);
+  await jobs.submit(slow.create(null));
+  await jobs.executor({ handlers: [jobs.handler(slow, () => (began.open(), gate.opened))] }).start();
+  await began.opened;
+
+  const beganAt = performance.now();
+  const closed = app.close();
+  await eventually(() => broker.log.includes('stopped')).finally(() => gate.open());
+
+  expect(performance.now() - beganAt).toBeLessThan(10_000);
+  await closed;
 });
 
 test('a shutdown logs that it gives up on a consumer after 25 s', async () => {

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
 import { RequestContext } from '@mikro-orm/core';
 import { defineJob, defineMessage, defineWorkflow, InvalidOptionError, Jobs } from '../../src/index.ts';
 import { MemoryJobs } from '../../src/memory/index.ts';
@@ -166,6 +166,32 @@ forEachDriver(driver => {
     await shop.jobs.signal(approval, 'w', 'approved');
 
     expect(await shop.jobs.get('w')).toMatchObject({ state: 'succeeded' });
+  });
+
+  test('a scope that was created earlier runs its jobs too, also in `MemoryJobs`', async () => {
+    for (const jobs of [new Jobs({ orm: shop.orm }), new MemoryJobs() as unknown as Jobs]) {
+      const tenant = jobs.scope('t');
+      await jobs.submit(step.create({ label: 'a' }, { id: 'a', scope: 't', notBefore: new Date('2200-01-01') }));
+      testJobs(jobs).inline({ handlers: [jobs.handler(step, () => {})] });
+
+      await tenant.runNow('a');
+
+      expect(await jobs.scope('t').get('a')).toMatchObject({ state: 'succeeded' });
+    }
+  });
+
+  test('a spy that precedes it stays a spy, and restoring that leaves later tests inline', async () => {
+    const jobs = new Jobs({ orm: shop.orm });
+    const spy = jest.spyOn(jobs, 'submit');
+    testJobs(jobs).inline({ handlers: [shop.step()] });
+    await jobs.submit(job('a'));
+    expect(Reflect.get(jobs, 'submit')).toHaveBeenCalledTimes(1);
+
+    spy.mockRestore();
+    testJobs(jobs).inline({ handlers: [shop.step()] });
+    await jobs.submit(job('b'));
+
+    expect(shop.ran).toEqual(['a', 'b']);
   });
 
   test("errors of handlers and of the drain go to onError, and the application's call succeeds", async () => {

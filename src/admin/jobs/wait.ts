@@ -8,12 +8,11 @@ import type { AnyResultDefinition } from '../../core/job/definition.ts';
 import { isMergeable } from '../../core/job/dedupe.ts';
 import type { Keep } from '../../core/job/option-checks.ts';
 import { isOfDefinition, parsedResult } from '../../core/job/result.ts';
-import { withLinkedSignal } from '../../core/loops/linked-signal.ts';
 import { Backoff } from '../../core/loops/waiting.ts';
 import { pollIntervalMs, type JobPoll } from './job-poll.ts';
 import { snapshotOf } from './typed-job.ts';
 
-/** The job didn't finish within the `timeout` of `wait()`, or within 10 seconds after `jobs.stop()`. */
+/** The job didn't finish within the `timeout` of `wait()`. */
 export class WaitTimeoutError extends JobsError {
   readonly code = 'WAIT_TIMEOUT';
   readonly key: JobKey;
@@ -91,19 +90,16 @@ export async function waitForResult(
  */
 function pauses(poll: JobPoll, key: JobKey, timeout: Duration) {
   const timedOut = AbortSignal.timeout(Math.min(Math.ceil(durationMs(timeout, 'timeout')), longestTimerMs));
-  const ends = [timedOut, poll.running.waitsEnd];
   const backoff = new Backoff(firstPauseMs, pollIntervalMs);
 
   return async (state: JobState | null, seen: JobSnapshot | null): Promise<JobSnapshot | null> => {
-    if (ends.some(({ aborted }) => aborted)) {
+    if (timedOut.aborted) {
       throw new WaitTimeoutError(key, state);
     }
 
     for (;;) {
       // The poll has logged its error.
-      const job = await withLinkedSignal(ends, signal => poll.next(seen, backoff.next(), signal)).catch(
-        () => undefined,
-      );
+      const job = await poll.next(seen, backoff.next(), timedOut).catch(() => undefined);
       if (job === undefined || isFinished(job.state)) {
         return seen;
       }

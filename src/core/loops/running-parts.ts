@@ -10,19 +10,16 @@ export interface Part {
   stop(): Promise<void>;
 }
 
-/**
- * How long consumers and relays keep running while executors drain. A consumer then takes up to 25 s, which leaves
- * `orm.close()` its time within the 45 s that the manual advises for Kubernetes.
- */
-const keepMessagingMs = 15_000;
-/** How long a `wait()` outlasts the stop. Its caller may be a request, whose job another process is finishing. */
-const keepWaitingMs = 10_000;
-
 /** A registered symbol, because a transport and `Jobs` may come from different builds (ESM, CommonJS) of the package. */
 const key = Symbol.for('mikro-orm-jobs.runningParts');
 
 /** What one `Jobs` has started, and the order in which it stops. */
 export class RunningParts {
+  /**
+   * How long consumers and relays keep running while executors drain. A consumer then takes up to 25 s, which leaves
+   * `orm.close()` its time within the 45 s that the manual advises for Kubernetes.
+   */
+  keepMessagingMs = 15_000;
   readonly #logger: Logger;
   readonly #drainCalls: () => Promise<void>;
   readonly #parts = new Set<Part>();
@@ -30,7 +27,6 @@ export class RunningParts {
   #late: Array<Promise<void>> = [];
   #stopping: Promise<void> | null = null;
   #watches = new AbortController();
-  #waits = new AbortController();
   #leaveSignals: (() => void) | undefined;
 
   /** @param drainCalls awaits the application's own open calls, for a limited time */
@@ -48,9 +44,8 @@ export class RunningParts {
     return this.#watches.signal;
   }
 
-  /** For a `wait()` that begins now. */
-  get waitsEnd(): AbortSignal {
-    return this.#waits.signal;
+  resumeWatches(): void {
+    if (this.#watches.signal.aborted) this.#watches = new AbortController();
   }
 
   /** A part that starts during a stop is stopped at once, because a signal may arrive in the middle of a startup. */
@@ -60,7 +55,7 @@ export class RunningParts {
       return;
     }
 
-    if (this.#watches.signal.aborted) this.#watches = new AbortController();
+    this.resumeWatches();
     this.#parts.add(part);
     this.#leaveSignals ??= awaitOnSignals(() => this.stop());
   }
@@ -93,25 +88,18 @@ export class RunningParts {
       Promise.all([...this.#parts].filter(part => part.isExecutor === areExecutors).map(part => part.stop()));
     const executors = stopAll(true);
     // A running job may be waiting for a message, or for the reply to one that it has published.
-    const messaging = settlesWithin(executors, keepMessagingMs).then(() => stopAll(false));
+    const messaging = settlesWithin(executors, this.keepMessagingMs).then(() => stopAll(false));
 
     await Promise.all([executors, messaging, this.#drainCalls()]);
     // The application may have begun more work meanwhile.
     await Promise.all([...this.#late, this.#drainCalls()]);
 
-    this.#endReaders();
+    // Watches end last, because a running handler may be watching a job.
+    this.#watches.abort();
     this.#parts.clear();
     this.#late = [];
     this.#stopping = null;
     this.#release();
-  }
-
-  /** Comes last, because a running handler may be watching or awaiting a job. */
-  #endReaders(): void {
-    const waits = this.#waits;
-    this.#watches.abort();
-    this.#waits = new AbortController();
-    setTimeout(() => waits.abort(), keepWaitingMs).unref();
   }
 
   /** Keeps the process from retaining an unused `Jobs`. */

@@ -51,7 +51,7 @@ async function handle(unit: Unit<never>, { name }: Message): Promise<void> {
   if (name === 'question') return replied.resolve();
 
   console.log('message runs');
-  if (has('stop inside')) await jobs.stop();
+  if (has('stop inside')) void jobs.stop();
   await released;
   // Outlasts the `Jobs` that listens for the signal.
   if (has('two')) await jobs.stop();
