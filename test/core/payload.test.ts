@@ -68,7 +68,7 @@ describe('a value becomes JSON text', () => {
   });
 
   test.each<[string, unknown, string]>([
-    ['undefined', undefined, 'the payload is undefined'],
+    ['undefined', undefined, 'the payload is undefined. For a job without data, pass null'],
     ['a function', () => 1, 'the payload is a function'],
     ['a symbol', Symbol('x'), 'the payload is a symbol'],
     ['a toJSON that returns nothing', { toJSON: () => undefined }, 'the payload is undefined'],

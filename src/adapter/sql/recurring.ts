@@ -11,7 +11,7 @@ import { limitKeysOf } from '../../core/job/limit.ts';
 import { scopeHash } from '../../core/job/option-checks.ts';
 import type { JobState } from '../../core/job/states.ts';
 import { storedFieldsOf } from '../../core/job/stored-fields.ts';
-import { definedOptions } from '../../core/job/stored-options.ts';
+import { followedOptions } from '../../core/job/stored-options.ts';
 import { declaredMetadata, isDeclared } from '../../core/recurring/recurring-options.ts';
 import { numberOrNull, snapshotColumns, type JobKeyRow, type RowKey, type SnapshotRow } from './job-row.ts';
 import { oneOf } from './conditions.ts';
@@ -140,7 +140,7 @@ function fieldsInMetadata(
 
   return {
     metadata: Object.keys(metadata).length === 0 ? null : Object.freeze(metadata),
-    ...(passed !== undefined && { passed: definedOptions.filter(option => passed.split(',').includes(option)) }),
+    ...(passed !== undefined && { passed: followedOptions.filter(option => passed.split(',').includes(option)) }),
     ...((keep === 'job' || keep === 'nothing') && { keep }),
     ...(refused !== undefined && { isRefused: true }),
   };
@@ -222,10 +222,12 @@ export function changedRecurring(
 
 export function recurringLanes(t: Tables) {
   return sql<
-    TableRow<'recurring', 'queue' | 'name' | 'version'> & CountRow & { declared_id: string | null; refused: unknown }
+    TableRow<'recurring', 'queue' | 'name' | 'version' | 'next_fire_at'> &
+      CountRow & { declared_id: string | null; refused: unknown }
   >`
     select queue, name, version, case when ${declared} then id end as declared_id,
-      case when metadata like ${`%"${refusedKey}":%`} then 1 else 0 end as refused, count(*) as count
+      case when metadata like ${`%"${refusedKey}":%`} then 1 else 0 end as refused, count(*) as count,
+      min(next_fire_at) as next_fire_at
     from ${t.recurring}
     where not paused and next_fire_at is not null
     group by 1, 2, 3, 4, 5

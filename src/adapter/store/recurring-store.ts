@@ -139,7 +139,8 @@ export class MikroOrmRecurringStore implements RecurringStore {
     const { session } = this.#deps;
     return (await session.read(recurringLanes(session.tables))).map(({ queue, name, version, ...row }) => {
       const isRefused = Number(row.refused) === 1;
-      return { queue, name, version, declaredId: row.declared_id, isRefused, count: Number(row.count) };
+      const [count, nextFireAt] = [Number(row.count), Number(row.next_fire_at)];
+      return { queue, name, version, declaredId: row.declared_id, isRefused, count, nextFireAt };
     });
   }
 

@@ -167,8 +167,9 @@ async function readFacts(
   const orphans = await read(() => jobs.countOrphans(maxCounted + 1));
   const mayBeStalled = startable.some(lane => isStalled(lane, { executors, justFinished: [], nowMs }));
   const justFinished = mayBeStalled ? await read(() => justFinishedIn(jobs, nowMs)) : [];
-  const firstDueRecurring = await readIfGranted('recurring', () => mostOverdue(recurring, executors));
   const scheduled = (await readIfGranted('recurring', () => recurringLanesOf(stores, nowMs))) ?? [];
+  const isAnyOverdue = scheduled.some(({ nextFireAt }) => nowMs - msOf(nextFireAt) > recurringGraceMs);
+  const firstDueRecurring = isAnyOverdue ? await read(() => mostOverdue(recurring, executors)) : undefined;
   const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
   const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
   const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];

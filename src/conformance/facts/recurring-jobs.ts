@@ -291,4 +291,29 @@ export const recurringJobs = group('Recurring jobs', [
 
     assert.deepEqual(await recurring.dueRecurring(10), { due: [], nextFireAt: null });
   }),
+
+  fact('the changed recurring jobs are those of the names that were upserted or revised since', async on => {
+    const { recurring, clock } = on;
+    const job = await storedRecurring(on, null);
+    clock.advance(1);
+    await recurring.upsertRecurring({ ...job, id: 'other', template: { ...job.template, name: 'other' } });
+    const changed = () => recurring.changedRecurring({ names: [job.template.name], since: clock.now() }, null, 9);
+    assert.deepEqual(await changed(), []);
+
+    const revised = { queue: 'new', keep: 'job', passed: ['keep', 'limitKey'], isRefused: true } as const;
+    assert.equal(
+      await recurring.reviseRecurring([job, unknownKey], ({ template }) => ({ ...template, ...revised })),
+      1,
+    );
+
+    assertHas(only(await changed()).template, revised);
+  }),
+
+  fact('a lane counts the recurring jobs that will fire, and has their earliest occurrence', async on => {
+    const nextFireAt = on.clock.now();
+    for (const at of [nextFireAt + hour, nextFireAt, null]) await storedRecurring(on, at);
+    await on.recurring.pauseRecurring(await storedRecurring(on, nextFireAt - hour));
+
+    assertHas(only(await on.recurring.recurringLanes()), { count: 2, nextFireAt, declaredId: null, isRefused: false });
+  }),
 ]);

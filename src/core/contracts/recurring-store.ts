@@ -30,8 +30,8 @@ export type JobTemplate = Pick<
   | 'keep'
 > & {
   /**
-   * The options that the caller passed to `create()`. The others follow the deployed definition. Absent for a declared
-   * schedule, and for one that a release before 2.0 has upserted.
+   * The options that the caller passed to `create()`, or that depend on its async context. The others follow the deployed
+   * definition. Absent for a declared schedule, and for one that a release before 2.0 has upserted.
    */
   readonly passed?: readonly DefinedOption[];
   /** Present if the deployed definition can't create a job with this payload. */
@@ -44,6 +44,8 @@ export interface RecurringLane extends Pick<JobTemplate, 'queue' | 'name' | 'ver
   readonly declaredId: string | null;
   readonly isRefused: boolean;
   readonly count: number;
+  /** The earliest of their next occurrences. */
+  readonly nextFireAt: Micros;
 }
 
 /** Selects the recurring jobs with one of these job names that were upserted or revised at or after `since`. */

@@ -90,7 +90,8 @@ function storedMember(holder: object, key: string, member: unknown, path: JsonPa
 function lost(loss: Loss, member: unknown, path: JsonPath, rules: JsonRules): object {
   if (rules.marks?.(loss)) return markerOf(loss, member);
 
-  throw new InvalidSubmissionError('payload', `${loss.rule}; ${String(path)} is ${loss.what}${loss.advice ?? ''}`);
+  const advice = loss.advice ?? (member === undefined && path.depth <= 1 ? '. For a job without data, pass null' : '');
+  throw new InvalidSubmissionError('payload', `${loss.rule}; ${String(path)} is ${loss.what}${advice}`);
 }
 
 /** A schema refuses `undefined` for a required field, but not what `String()` makes of it. */

@@ -12,8 +12,9 @@ import type { StandardSchema } from './standard-schema.ts';
 export interface LimitOptions<Payload = never> {
   /**
    * Returns the job's key, 1 to 128 characters, or null for a job without limits. Keys are shared by all scopes and
-   * definitions, and take turns: for a key per tenant, include the `scope`. A job keeps the key that it got at `create`. With `ordered`, the executor calls the
-   * function again, only to warn if it now returns another key.
+   * definitions, and take turns: for a key per tenant, include the `scope`. A job keeps the key that it got at `create`.
+   * Executors call the function again for a schedule, unless it read the async context of the upsert, and with `ordered`,
+   * to warn of a changed key.
    * @default the definition's name, or the first name in its `from`
    */
   readonly key?: (payload: Payload, job: { readonly scope: string }) => string | null;

@@ -24,4 +24,7 @@ export const requeuesByDefault = Symbol.for('mikro-orm-jobs.definition.requeuesB
 
 /** The options whose stored value doesn't show whether it is the submission's own or its definition's. */
 export const definedOptions = ['queue', 'priority', 'maxAttempts', 'onInterrupt', 'keep', 'subject'] as const;
-export type DefinedOption = (typeof definedOptions)[number];
+/** A schedule treats these as passed if its definition can't compute them again. */
+export const keyFields = ['limitKey', 'failureLimitKey'] as const;
+export const followedOptions = [...definedOptions, ...keyFields] as const;
+export type DefinedOption = (typeof followedOptions)[number];

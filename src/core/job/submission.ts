@@ -7,6 +7,7 @@ import type { JobKey } from '../basics/job-key.ts';
 import { checkKnown } from '../basics/known-options.ts';
 import type { Logger } from '../basics/logger.ts';
 import type { Micros, SettableClock } from '../basics/clock.ts';
+import { runDetached } from '../loops/async-context.ts';
 import {
   checkedDedupe,
   refuseMergeableParents,
@@ -35,7 +36,7 @@ import type { KeysOf, LimitKeys } from './limit.ts';
 import { resolveRetryPolicy, type ResolvedRetryPolicy, type RetryPolicy } from './retry-policy.ts';
 import type { StageResult } from './snapshot.ts';
 import type { OnInterrupt } from './states.ts';
-import { definedOptions, type DefinedOption, type StoredOptions } from './stored-options.ts';
+import { definedOptions, keyFields, type DefinedOption, type StoredOptions } from './stored-options.ts';
 import { checkedSubject, type SubjectOf } from './subject.ts';
 import { traceContextOf, type TraceContext } from './trace-context.ts';
 
@@ -160,6 +161,8 @@ const passable = [...definedOptions, 'scope'] as const;
 const brand = Symbol.for('mikro-orm-jobs.submission');
 /** As an option, it marks an `id` that is derived from a generated one, so that no read looks for it before the insert. */
 export const generatedId = Symbol.for('mikro-orm-jobs.submission.madeId');
+/** The option of a schedule that has stored limit keys, whose function may throw outside its caller's context. */
+export const hasStoredKeys = Symbol.for('mikro-orm-jobs.submission.hasStoredKeys');
 const delayMs = Symbol.for('mikro-orm-jobs.submission.delayMs');
 const notBeforeMs = Symbol.for('mikro-orm-jobs.submission.notBeforeMs');
 /**
@@ -234,7 +237,8 @@ export function createSubmission<Name extends string>(
   try {
     Object.assign(submission, keysOf?.(submission));
   } catch (error) {
-    if (scope !== '' || 'scope' in options || !hasKeysInAScope(submission, defaults)) throw error;
+    const mayGetScope = scope === '' && !('scope' in options) && hasKeysInAScope(submission, defaults);
+    if (!mayGetScope && !(hasStoredKeys in options)) throw error;
     keyError = error as Error;
   }
   const subject = options.subject === undefined ? defaults.subjectOf?.(payload) : checkedSubject(options.subject);
@@ -259,31 +263,47 @@ export function createSubmission<Name extends string>(
 }
 
 function hasKeysInAScope(submission: Omit<Submission, 'notBefore'>, { limitKeysOf }: SubmissionDefaults): boolean {
+  return unlessThrown(() => limitKeysOf?.({ ...submission, scope: 'tenant' })) !== undefined;
+}
+
+function unlessThrown<T>(compute: () => T): T | undefined {
   try {
-    return limitKeysOf?.({ ...submission, scope: 'tenant' }) !== undefined;
+    return compute();
   } catch {
-    return false;
+    return undefined;
   }
 }
 
 /**
  * The fields of a submission as a schedule in `scope` stores them: with that scope, unless its caller named one.
- * The default scope isn't given, because a tenant's handler may have forgotten to name the schedule's.
+ * The default scope isn't given, because a tenant's handler may have forgotten to name the schedule's. A key or subject
+ * that comes out differently outside the caller's async context counts as passed.
  *
  * @throws InvalidSubmissionError
  */
 export function inScope(value: unknown, scope: string): Submission & { readonly passed: readonly DefinedOption[] } {
-  const { defaults, passed } = originOf(value);
+  const { defaults, passed, keyError } = originOf(value);
   const submission = value as Submission;
   const template = {
     ...submission,
     ...(!passed.includes('scope') && scope !== '' && { scope }),
     // An `id` would keep the job, but a schedule ignores it.
     ...(!passed.includes('keep') && { keep: defaults.keep }),
-    passed: passed.filter(option => option !== 'scope'),
   };
 
-  return { ...template, ...defaults.limitKeysOf?.(template) };
+  // The upsert may run outside the context of `create()`, whose keys then stay.
+  const here = unlessThrown(() => defaults.limitKeysOf?.(submission));
+  const isRepeatable = keyError !== undefined || keyFields.every(field => here?.[field] === submission[field]);
+  const keyed = { ...template, ...(isRepeatable && defaults.limitKeysOf?.(template)) };
+  const detached = runDetached(() => ({
+    ...unlessThrown(() => defaults.limitKeysOf?.(template)),
+    subject: defaults.subjectOf ? unlessThrown(() => defaults.subjectOf!(template.payload)) : null,
+  }));
+  const ambient = ([...keyFields, 'subject'] as const).filter(field => {
+    return detached[field] !== (field === 'subject' ? (keyed.subject ?? null) : keyed[field]);
+  });
+
+  return { ...keyed, passed: [...new Set([...passed, ...ambient])].filter(option => option !== 'scope') };
 }
 
 /** Returns the submission with its `delay`, if it has one, counted from `now`. */

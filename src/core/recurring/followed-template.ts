@@ -2,9 +2,10 @@ import type { JobTemplate } from '../contracts/recurring-store.ts';
 import { currentPayload } from '../job/conversions.ts';
 import type { AnyDefinition } from '../job/definition.ts';
 import { limitKeysOf, limitOf } from '../job/limit.ts';
+import { refuseMissingValue } from '../job/missing-id.ts';
 import { hasSteps } from '../job/steps.ts';
-import { storedOptionsOf } from '../job/stored-options.ts';
-import type { Submission } from '../job/submission.ts';
+import { definedOptions, keyFields, storedOptionsOf } from '../job/stored-options.ts';
+import { hasStoredKeys, type Submission } from '../job/submission.ts';
 
 /**
  * The template with the options that the definition gives a job today, except those that its caller passed. Its name,
@@ -16,19 +17,27 @@ export function followedTemplate(
   onRefusal?: (error: unknown) => void,
 ): JobTemplate {
   const { isRefused: _, ...template } = stored;
-  const { scope, passed, subject = null } = template;
+  // A release before 2.0 didn't store what was passed, so all that it has stored stays.
+  const { scope, subject = null, passed = [...definedOptions, ...keyFields.filter(key => key in template)] } = template;
+  const followedKeys = keyFields.filter(key => !passed.includes(key));
 
   try {
-    const options = passed === undefined || passed.includes('subject') ? { scope, subject } : { scope };
+    const options = {
+      scope,
+      ...(passed.includes('subject') && { subject }),
+      ...(followedKeys.length < keyFields.length && { [hasStoredKeys]: true }),
+    };
     const current = definition.createFromJson(currentPayload(definition, template), options);
-    if (passed === undefined) return { ...limitKeysOf(current), ...template };
+    for (const key of followedKeys) {
+      refuseMissingValue('limit.key', current[key], current.payload, 'Upsert the schedule again.');
+    }
 
     // A rate limit counts attempts and a workflow has steps, so `create()` would refuse a passed `keep` today.
     const mustKeepAll = hasSteps(definition) || Boolean(limitOf(definition)?.rate);
     const own = passed.filter(option => !(option === 'keep' && mustKeepAll));
     return withOptionsOf(
       { ...current, ...Object.fromEntries(own.map(option => [option, template[option]])) },
-      template,
+      { ...template, passed },
     );
   } catch (error) {
     onRefusal?.(error);

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { z } from 'zod';
 import { registerHandler } from '../../../src/core/attempts/handler.ts';
 import type { AnyDefinition } from '../../../src/core/job/definition.ts';
@@ -88,6 +89,25 @@ forEachStore(app => {
 
     expect(await jobs()).toMatchObject([{ state: 'succeeded', limitKey: 'report' }]);
     expect(await app.jobs.scope('acme').get((await jobs())[0]!.id, { payload: true })).not.toHaveProperty('keep');
+  });
+
+  const request = new AsyncLocalStorage<{ user: string }>();
+
+  test.each([
+    ['differ', () => `user:${request.getStore()?.user ?? 'nobody'}`],
+    ['throw', () => `user:${request.getStore()!.user}`],
+  ])("a limit key and subject that %s outside the caller's context stay, and the rest follows", async (_, key) => {
+    const options = { limit: { key, concurrency: 1 }, subject: key };
+    const create = () => report(options).create();
+    await request.run({ user: 'ada' }, () => tenant().upsert('r', { cron, job: create() }));
+    await tenant().upsert('s', { cron, job: request.run({ user: 'ada' }, create) });
+
+    app.clock.advance(dayMs);
+    await drain(handler(report({ ...options, priority: 5 })));
+
+    const job = { limitKey: 'user:ada', subject: 'user:ada', priority: 5 };
+    expect(await jobs()).toMatchObject([job, job]);
+    expect(app.log.of('schedule_refused')).toEqual([]);
   });
 
   test('a removed limit and subject leave the schedule', async () => {

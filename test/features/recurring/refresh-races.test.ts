@@ -83,7 +83,24 @@ forEachDriver(driver => {
 
     const template = await templateOf('r');
     expect(template).toMatchObject({ queue: 'default', limitKey: 'report', failureLimitKey: 'alarm', metadata: null });
-    expect([template!.keep, template!.subject, template!.passed]).toEqual([undefined, undefined, undefined]);
+    expect([template!.keep, template!.subject]).toEqual([undefined, undefined]);
+
+    await refreshBy(report({ queue: 'new', limit: { ...limit, key: () => 'corrected' } })).run();
+    expect(await templateOf('r')).toMatchObject({ queue: 'default', limitKey: 'corrected' });
+  });
+
+  test('a schedule of release 1.6 keeps its limit key, and gains none with a missing value', async () => {
+    const limited = (key: () => string) => report({ limit: { concurrency: 1, key } });
+    await schedules().replaceAll({
+      a: { cron, job: limited(() => 'tenant:x').create(1) },
+      b: { cron, job: report().create(1) },
+    });
+    await execute('update durable_recurring_job set metadata = null');
+
+    await refreshBy(limited(() => 'tenant:undefined')).run();
+
+    const [a, b] = [(await templateOf('a'))!, (await templateOf('b'))!];
+    expect([a.limitKey, a.isRefused, b.limitKey, b.isRefused]).toEqual(['tenant:x', undefined, undefined, true]);
   });
 
   if (driver !== 'sqlite') {
