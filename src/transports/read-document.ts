@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { InvalidMessageError, type Message } from '../core/messages/message.ts';
+import { InvalidMessageError, type Message, type RenamedMessage } from '../core/messages/message.ts';
 
 /** The header in which the outbox relay (`jobs.relay()`) sends a message's `key`. */
 export const keyHeader = 'ordering-key';
@@ -7,7 +7,7 @@ export const keyHeader = 'ordering-key';
 const byteOrderMark = '\ufeff';
 
 /** Parses the JSON document that the outbox relay sends. @throws InvalidMessageError */
-export function readDocument(document: string): Message {
+export function readDocument(document: string): RenamedMessage {
   let read: unknown;
   try {
     read = JSON.parse(document.startsWith(byteOrderMark) ? document.slice(1) : document);
@@ -21,8 +21,8 @@ export function readDocument(document: string): Message {
     );
   }
 
-  const { id, name, version, content } = read as Message;
-  return { id, name, version, content };
+  const { id, name, version, content, formerNames } = read as RenamedMessage;
+  return { id, name, version, content, ...(formerNames !== undefined && { formerNames }) };
 }
 
 /** Lenient decoders, such as `toString()` in a `read` function, write U+FFFD for bytes that aren't UTF-8. */

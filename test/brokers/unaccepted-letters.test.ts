@@ -14,7 +14,7 @@ import { eventually } from '../faults/processes/support/wait.ts';
 import { decorate, openShop } from '../nestjs/shop.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { createOrm, drivers, dropOrm, type TestOrm } from '../support/orm.ts';
-import { Billing, bodyOf } from './support/billing.ts';
+import { Billing, bodyOf, fail } from './support/billing.ts';
 import { rawServers, type RawServer } from './support/raw-queues.ts';
 import { brokerAt } from './support/topic-clients.ts';
 
@@ -141,6 +141,40 @@ for (const broker of rawServers) {
 
         await eventually(async () => (await billing.states())['paid-unordered'] === undefined);
         expect([billing.ids, await billing.states()]).toEqual([['paid-unordered'], { 'paid-keyed': 'stored' }]);
+      });
+
+      test('a message without a key header is dead-lettered at once, and stays if its key was misread', async () => {
+        billing = await new Billing(server, orm).declare();
+        const keyedBy = (version: string, key: (of: string) => string) =>
+          routeMessages([
+            messageHandler(defineMessage<{ of: string }>()({ name, version, key: ({ of }) => key(of) }), record),
+          ]);
+        await billing.send(['same', 'Moved'], null);
+        const old = await billing.consume(keyedBy('0', of => of));
+        await billing.untilRejected(2);
+        await old.stop();
+        expect(await billing.listed()).toMatchObject([{ failureCount: 1 }, { failureCount: 1 }]);
+
+        await billing.consume(keyedBy('1', of => of.toLowerCase()));
+
+        await eventually(async () => (await billing.states()).same === undefined);
+        expect([billing.ids, await billing.states()]).toEqual([['same'], { Moved: 'stored' }]);
+      });
+
+      test('an unaccepted message holds its key although `requestContext` throws a `PermanentError`', async () => {
+        let isOld = true;
+        const requestContext = <T>(_: unknown, next: () => T) => (isOld ? fail() : next());
+        billing = await new Billing(server, orm, { unitOfWork: { requestContext } }).declare();
+        await billing.send(['paid', 'shipped']);
+        const old = await billing.consume(onNarrow);
+        await eventually(async () => (await billing.states()).shipped === 'queued');
+        await old.stop();
+
+        isOld = false;
+        await billing.consume(onWide);
+
+        await billing.untilNoContent();
+        expect(billing.ids).toEqual(['paid', 'shipped']);
       });
     });
   });

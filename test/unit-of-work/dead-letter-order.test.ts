@@ -201,7 +201,7 @@ async function orderOf(letters: readonly Letter[], { atOnce = false } = {}): Pro
 
     // A letter that a corrected `key` moves here has had no turn, so only its position and times can order it.
     await store.store({ ...stored, key: `old-${id}` }, 'failed');
-    return store.revise(stored);
+    return store.revise(stored, true);
   };
   if (atOnce) await Promise.all(letters.map(keep));
   else for (const letter of letters) await keep(letter);

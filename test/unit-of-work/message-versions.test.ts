@@ -10,6 +10,7 @@ import {
   type Message,
   type Unit,
 } from '../../src/index.ts';
+import { readDocument } from '../../src/transports/read-document.ts';
 import { definedKeyOf, mayShareMessages } from '../../src/unit-of-work/message-handlers.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { useApplication } from './application.ts';
@@ -97,6 +98,28 @@ forEachDriver(driver => {
       expect(await outcomes(paid(), failing, onWide)).toEqual(['dead_lettered', 'dead_lettered']);
     });
 
+    test.each<[string, Message, Work, string]>([
+      [
+        'takes effect if its version was unknown',
+        paid({ version: '2', content: '{"order":"a","cents":"7"}' }),
+        onWide,
+        'processed',
+      ],
+      ['takes effect if its name was unknown', charged(), routeMessages([onWide]), 'processed'],
+      ['stays dead if it was accepted', paid(), onWide, 'dead_lettered'],
+      [
+        'stays dead if `otherwise` would have taken it',
+        charged(),
+        routeMessages([], { otherwise: () => {} }),
+        'dead_lettered',
+      ],
+    ])('whose `requestContext` has thrown %s', async (_, message, older, outcome) => {
+      const requestContext = () => Promise.reject(new PermanentError('no tenant'));
+      const first = await app.jobs({ unitOfWork: { requestContext } }).unitOfWork.consume(message, 'billing', older);
+
+      expect([first.outcome, ...(await outcomes(message, onCurrent))]).toEqual(['dead_lettered', outcome]);
+    });
+
     test('stays discarded', async () => {
       await outcomes(paid(), onNarrow);
       await jobs.inbox.discard({ consumers: ['billing'] }, { limit: 'all' });
@@ -177,6 +200,32 @@ forEachDriver(driver => {
         code: 'MESSAGE_CONTRACT',
       });
       expect(await outboxOf(app, 'm')).toMatchObject({ version: '1' });
+    });
+
+    test('keeps a renamed message from the `otherwise` of a receiver of its former name', async () => {
+      await jobs.unitOfWork.execute(async unit =>
+        unit.outbox.add(current.create({ order: 'a', cents: '7' }, { id: 'm' })),
+      );
+      const message = readDocument((await outboxOf(app, 'm')).document);
+      const onCharged = messageHandler(defineMessage()({ name: 'charged', version: '3', key: null }), () => {});
+      const older = routeMessages([onCharged], { otherwise: () => {} });
+
+      expect(await outcomes(message, older, routeMessages([onCharged], { otherwise: onCurrent }))).toEqual([
+        'dead_lettered',
+        'processed',
+      ]);
+      expect(await outcomes({ ...message, id: 'n' }, routeMessages([], { otherwise: () => {} }))).toEqual([
+        'processed',
+      ]);
+    });
+
+    test('adds nothing for an id that a release with other former names has added', async () => {
+      const created = current.create({ order: 'a', cents: '7' }, { id: 'm' });
+      const add = (message: Message) => jobs.unitOfWork.execute(async unit => unit.outbox.add(message));
+      await add(created);
+      await add(paid({ version: '2', content: created.content }));
+
+      await expect(add(paid({ version: '2' }))).rejects.toMatchObject({ code: 'MESSAGE_CONTRACT' });
     });
 
     test('gives one batch all versions and names', async () => {

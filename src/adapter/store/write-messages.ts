@@ -203,9 +203,13 @@ async function withoutStored({ tables, write }: Sending, messages: readonly NewM
     const row = stored.get(message.id);
     if (row === undefined) continue;
 
-    const isConverted = message.isConversionOf && (row.name !== message.name || row.version !== message.version);
-    const [earlier] = isConverted ? await write(readMessage(tables, row.id)) : [];
-    const isSame = earlier && message.isConversionOf!({ ...row, content: contentOf(earlier.document) ?? '' });
+    // Another release may have stored an older version, or other former names.
+    const [earlier] = row.documentSha256 === message.documentSha256 ? [] : await write(readMessage(tables, row.id));
+    const content = earlier && contentOf(earlier.document);
+    const isSame =
+      row.name === message.name && row.version === message.version
+        ? typeof content === 'string' && content === contentOf(message.document)
+        : content && message.isConversionOf?.({ ...row, content });
     assertSameMessage(isSame ? { ...message, destination: row.destination } : row, message);
   }
 

@@ -12,8 +12,12 @@ export function asUnaccepted<E extends Error>(error: E): E {
   return Object.assign(error, { name });
 }
 
+export function isUnacceptedError(error: unknown): error is Error {
+  return (error as Error | undefined)?.name === name;
+}
+
 /** Call it with what an accepted message's handler throws, which may come from a nested handler of another message. */
 export function rethrowAsOwn(error: unknown): never {
-  if ((error as Error | undefined)?.name === name) (error as Error).name = (error as Error).constructor.name;
+  if (isUnacceptedError(error)) error.name = error.constructor.name;
   throw error;
 }

@@ -50,10 +50,10 @@ export class StoredDeliveries<Delivery> {
     }
   }
 
-  /** The message that its replay would deliver in its key's order. One that gets its first key now may have been overtaken. */
+  /** The message that its replay would deliver in its key's order. One that gets another key now may have been overtaken. */
   inOrder(stored: StoredMessage): Message | undefined {
     const reading = this.#read(stored) ?? { is: 'message', envelope: stored };
-    if (reading.is !== 'message' || (stored.key === null && reading.envelope.key !== null)) return undefined;
+    if (reading.is !== 'message' || isMoved(stored, reading.envelope)) return undefined;
 
     return reading.envelope.message;
   }
@@ -159,8 +159,12 @@ export class StoredDeliveries<Delivery> {
     const { source, store } = this.#parts;
     const letter = letterFor(source, delivery, envelope, { ...place, isRedelivery: true })();
     const asStored = stored.isUnreadable && { message: stored.message, unreadable: { error: undefined } };
-    const { answer } = await store.revise({ ...letter, ...asStored });
+    const { answer } = await store.revise({ ...letter, ...asStored }, isMoved(stored, envelope));
 
     return answer === 'stored' || answer === 'moved';
   }
+}
+
+function isMoved(stored: StoredMessage, { key }: Envelope): boolean {
+  return key !== null && key !== stored.key;
 }

@@ -90,8 +90,8 @@ describe('docs/multi-tenancy.md', () => {
 
   test.each([
     ['{"tenant":"acme"}', 'processed'],
-    ['{}', 'dead_lettered'],
-    ['{', 'dead_lettered'],
+    ['{}', 'failed'],
+    ['{', 'failed'],
   ])('the content %s is %s', async (content, outcome) => {
     const logger = { info: () => {}, warn: () => {}, error: () => {} };
     const code = sampleWith(page, 'tenantJobs').replace('  orm,', '  orm, logger,');
