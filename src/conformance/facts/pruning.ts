@@ -146,8 +146,7 @@ export const pruning = group('Pruning', [
   fact('a new job of a deleted one waits for nobody that the old one waited for', async on => {
     const [parent, child] = await aParentAndChild(on);
     await settled(on, failed(parent));
-    on.clock.advance(minuteInMs);
-    await pruned(on, { ...never, cancelled: on.clock.now() });
+    await on.store.purge([child], ['cancelled']);
     assert.equal(await on.store.get(child), null);
 
     await on.store.submit([aSubmission({ id: child.id })]);
