@@ -262,7 +262,9 @@ test.each([
   ],
 ])('only one file %s', (_, pattern, expected) => {
   // `MemoryJobs` replaces `Jobs`, and may not import the adapter.
-  const files = [...tree].filter(([file, text]) => file !== 'src/memory/orm-transactions.ts' && pattern.test(text));
+  // `MemoryJobs` and its inline mode wrap a connection's commit(), because they run without the adapter.
+  const ofMemory = ['src/memory/orm-transactions.ts', 'src/testing/commit-points.ts'];
+  const files = [...tree].filter(([file, text]) => !ofMemory.includes(file) && pattern.test(text));
 
   expect(files.map(([file]) => file)).toEqual([`src/adapter/${expected}`]);
 });
