@@ -13,6 +13,7 @@ import { failureJobOptionsOf } from '../core/job/failure-job.ts';
 import { keyNameOf } from '../core/job/key-name.ts';
 import { hasOneLimitKey } from '../core/job/limit.ts';
 import { holdingStates } from '../core/job/states.ts';
+import type { DeclaredSchedule } from '../core/recurring/recurring-options.ts';
 import { cancelJobLookup, failureJobLookup, storedKeyNames } from '../core/rules/executor-metadata.ts';
 
 /**
@@ -21,7 +22,11 @@ import { cancelJobLookup, failureJobLookup, storedKeyNames } from '../core/rules
  *
  * @throws InvalidOptionError
  */
-export async function refuseChangedKeys(store: Store, definitions: readonly DefinitionKey[]): Promise<void> {
+export async function refuseChangedKeys(
+  store: Store,
+  definitions: readonly DefinitionKey[],
+  schedules: readonly DeclaredSchedule[],
+): Promise<void> {
   refuseSharedKeys(definitions);
   const executors = (await store.distinctExecutors(0)).map(({ metadata }) => metadata);
   for (const each of definitions.flatMap(own => [own, ...originalsOf(own)])) {
@@ -41,7 +46,8 @@ export async function refuseChangedKeys(store: Store, definitions: readonly Defi
     if (previous === undefined || used.some(({ keyName }) => keyName === keyNameOf(definition))) continue;
 
     const keepsLimit = hasOneLimitKey(definition) && used.some(({ hasLimit }) => hasLimit);
-    if (keepsLimit || (await mayHaveKeys(store, [...new Set([...names, previous])]))) {
+    const hasSchedule = schedules.some(({ template }) => template.name === definition.name);
+    if (keepsLimit || hasSchedule || (await mayHaveKeys(store, [...new Set([...names, previous])]))) {
       throw changedKeysError(definition, previous);
     }
   }
@@ -89,7 +95,7 @@ async function mayHaveKeys(store: Store, names: readonly string[]): Promise<bool
 function changedKeysError(definition: DefinitionKey, previous: string): InvalidOptionError {
   const message =
     `The definition "${definition.name}" has had the keys of "${previous}", and would now get those of ` +
-    `"${keyNameOf(definition)}". Its limit, \`dedupe\` keys and ids as a subscriber would not hold across this ` +
+    `"${keyNameOf(definition)}". Its limit, schedule, \`dedupe\` keys and ids as a subscriber would not hold across this ` +
     `deployment. Make "${previous}" the first name in its \`from\`: \`from: { '${previous}': {}, … }\`. The entry needs ` +
     `no conversions. If it is other work, make "${definition.name}" the first name instead.`;
 

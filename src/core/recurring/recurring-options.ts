@@ -95,7 +95,7 @@ function checkedTemplate(scope: string, job: Submission): JobTemplate {
   if (template.scope !== scope) {
     throw new InvalidOptionError(
       'job.scope',
-      `be '${scope}', the scope of the recurring job. Pass it to \`create()\`, or use \`jobs.scope(…).recurring\``,
+      `be '${scope}', the scope of the recurring job (pass it to \`create()\`, or use \`jobs.scope(…).recurring\`)`,
       template.scope,
     );
   }

@@ -233,6 +233,22 @@ forEachStore(app => {
     expect(await jobs()).toMatchObject([{ name: 'summary', state: 'succeeded' }]);
   });
 
+  test.each([
+    ['dropped', { from: { report: {} } }, {}],
+    ['added late', {}, { from: { report: {} } }],
+  ])(
+    "an executor refuses a former name that is %s, which would change a declared schedule's id",
+    async (_, before, after) => {
+      const declaring = (options: object) => {
+        const definition = report({ name: 'summary', ...options });
+        return withSchedule(handler(definition), declaredSchedule(definition, null, { cron }, 0));
+      };
+      await app.start(declaring(before));
+
+      await expect(app.start(declaring(after))).rejects.toThrow(/as its first name|Its limit, schedule/);
+    },
+  );
+
   test('a payload that the deployed schema refuses is reported until a definition accepts it', async () => {
     await tenant().upsert('r', { cron, job: report().create() });
     await app.start(handler(defineJob({ name: 'report', schema: z.object({ month: z.string() }) })));
