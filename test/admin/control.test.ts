@@ -21,7 +21,7 @@ function world() {
       (_, method) =>
       async (...args: unknown[]) => {
         asked.push([method, ...args]);
-        return method === 'returnFamily' ? { answer: 'not_found', children: [] } : undefined;
+        return method === 'returnFamily' ? { answer: 'not_found', children: [] } : null;
       },
   });
 
@@ -58,6 +58,7 @@ test('every call addresses a job in its own scope only', async () => {
     ['attempts', key],
     ['cancel', key, { reason: 'withdrawn' }],
     ['returnFamily', key, { budget: 'rest', at: 5000 }],
+    ['get', key],
     [
       'returnFamily',
       key,

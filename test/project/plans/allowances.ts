@@ -11,6 +11,8 @@ const runningOrAwaiting = (size: number) => size / 5;
 
 /** Statements whose cost follows the size of one set by design. They still may not read the rest of the table. */
 const allowances: readonly Allowance[] = [
+  // With a retention per definition, pruning passes the jobs that stay longer in pages.
+  { statement: /^pruning.*: select finished_at from .* offset/, rows: () => 10_000 },
   // Leases, recovery and counts by executor read the running jobs and their executors. The executors' concurrency bounds their number.
   { statement: /from durable_job j where j.state = running/, rows: size => 2 * runningOrAwaiting(size) },
   {
