@@ -67,7 +67,7 @@ const invariants: Record<string, (entry: Entry, context: Context) => boolean> = 
     return !(hasBatchEnded || entry.signals.length > entry.signalsRead) || job.nextRunAt <= now;
   },
 
-  'an occurrence has one job, which is kept and obeys `overlap`': (entry, { ledger }) => {
+  'an occurrence has one job, which obeys `keep` and `overlap`': (entry, { ledger }) => {
     if (!entry.isNew || entry.first.recurringId === null) return true;
 
     const { scope, recurringId, notBefore, keep, metadata } = entry.first;
@@ -75,7 +75,8 @@ const invariants: Record<string, (entry: Entry, context: Context) => boolean> = 
       return other !== entry && other.key.scope === scope && other.first?.recurringId === recurringId;
     });
     const isRepeated = notBefore !== null && others.some(({ first }) => isDeepStrictEqual(first.notBefore, notBefore));
-    return keep === undefined && !isRepeated && !(metadata.overlap === 'skip' && others.some(job => job.isActive));
+    const isKeptAsAsked = keep === undefined || keep === metadata.keep;
+    return isKeptAsAsked && !isRepeated && !(metadata.overlap === 'skip' && others.some(job => job.isActive));
   },
 };
 
@@ -109,6 +110,12 @@ export function reasonToSpare(entry: Entry, ledger: Ledger, now: Date): string |
   if (entry.type.limit !== null && hasRate && ageMs(entry) <= ratePeriodMs) return 'a start that a rate counts';
   if (entry.hasResult && children.some(mayRead)) return 'a result for a child';
   if (entry.hasResult && owners.some(mayRead)) return 'a result for an owner that may be retried';
+
+  const isFailure = entry.state === 'failed' || entry.state === 'interrupted';
+  const wasOrphaned = ({ job }: Entry) => job?.failureReason === 'cancelled_by_parent';
+  const mayReturn = (parent: Entry) => parent.job?.state === 'failed' || wasOrphaned(parent);
+  if (isFailure && owners.some(({ state }) => state !== 'succeeded')) return 'a failure that a retried owner counts';
+  if (wasOrphaned(entry) && entry.parents.some(mayReturn)) return "a child that its parent's retry brings back";
 
   return null;
 }

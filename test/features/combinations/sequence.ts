@@ -55,7 +55,11 @@ export class Sequence {
       }
       await this.#finishAll();
       this.#world.clock.advance(31 * day);
-      await this.#apply('prune', undefined, () => this.#prune(finishedStates));
+      // A job that a retry would need outlasts its parent or owner by one turn.
+      for (let left = Infinity; this.#ledger.stored.length < left;) {
+        left = this.#ledger.stored.length;
+        await this.#apply('prune', undefined, () => this.#prune(finishedStates));
+      }
       expect(this.#ledger.stored.map(({ alias }) => alias)).toEqual([]);
     } catch (error) {
       throw new Error(`The sequence fails after these operations:\n${this.log.join('\n')}`, { cause: error });
