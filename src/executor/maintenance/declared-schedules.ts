@@ -6,7 +6,7 @@ import { nextTurn } from '../../core/loops/waiting.ts';
 import { isDeclared, type DeclaredSchedule } from '../../core/recurring/recurring-options.ts';
 import { Schedule } from '../../core/recurring/schedule.ts';
 import type { ClockCheck } from './clock-check.ts';
-import { ownedBy, type ScheduleRefreshParts } from './schedule-refresh.ts';
+import { newerExecutors, type ScheduleRefreshParts } from './schedule-refresh.ts';
 
 /** How long a declared schedule that no executor fires is kept, with its history, for a rollback. */
 const keptOverdue: Micros = microsOfMs(30 * 86_400_000);
@@ -32,9 +32,8 @@ export class DeclaredSchedules {
     const keep = (error: unknown) => void errors.push(error);
 
     try {
-      const schedules = await ownedBy(this.#parts, this.#schedules, (executor, { id }) => {
-        return executor.schedules?.includes(id) ?? false;
-      });
+      const newer = await newerExecutors(this.#parts, this.#schedules);
+      const schedules = this.#schedules.filter(({ id }) => !newer.some(executor => executor.schedules?.includes(id)));
       const stored = new Map((await this.#read(schedules)).map(job => [job.id, job]));
       for (const schedule of schedules) {
         await this.#writeIfChanged(schedule, stored.get(schedule.id) ?? null).catch(keep);

@@ -6,7 +6,7 @@ import type { ExecutorSnapshot } from '../../core/contracts/job-queries.ts';
 import type { JobTemplate, RecurringJob, RecurringStore } from '../../core/contracts/recurring-store.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import type { DefinitionKey } from '../../core/job/conversions.ts';
-import { queueField, type AnyDefinition } from '../../core/job/definition.ts';
+import type { AnyDefinition } from '../../core/job/definition.ts';
 import { limitKeysOf } from '../../core/job/limit.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { serves } from '../../core/monitoring/unserved-jobs.ts';
@@ -56,6 +56,11 @@ export class ScheduleRefresh {
   /** For each definition, when the last complete pass began. */
   readonly #checkedAt = new Map<string, Micros>();
   readonly #warned = new Set<string>();
+  /**
+   * An executor of all queues changes a row's queue only in its first pass. A later upsert may come from a newer release,
+   * whose executors might not serve this one's queue, and so could never move the schedule back.
+   */
+  #movesQueues = true;
   #rereadAt: Micros = 0;
   #pass: Pass | undefined;
 
@@ -99,10 +104,15 @@ export class ScheduleRefresh {
     const { recurring, handlers, options } = this.#parts;
     if (isEmpty && this.#rereadAt > 0 && this.#pass === undefined) return 'done';
 
-    const own = await ownedBy(this.#parts, handlers.definitions, (executor, key) => {
-      const defined = Reflect.get(handlers.of(key).definition, queueField) as string;
-      const queue = this.#serves(defined) ? defined : options!.queues![0]!;
-      return executor.definitions !== null && serves(executor, { name: key.name, version: key.version, queue });
+    const newer = await newerExecutors(this.#parts, handlers.definitions);
+    // Saves reading the rows of a definition that a newer executor serves in all of this one's queues.
+    const own = handlers.definitions.filter(({ name, version }) => {
+      const queues = options?.queues ?? null;
+      return !newer.some(
+        executor =>
+          (queues !== null || executor.queues === null) &&
+          (queues ?? ['']).every(queue => isWriterOf(executor, { name, version, queue })),
+      );
     });
     const keys = new Set(own.map(definitionKeyText));
     const pass = (this.#pass ??= this.#begin(keys));
@@ -113,7 +123,7 @@ export class ScheduleRefresh {
       if (!mayContinue()) return 'backlog';
 
       const page = await recurring.changedRecurring(changed, pass.after, pageSize);
-      await this.#refresh(page, pass);
+      await this.#refresh(page, pass, newer);
       if (page.length < pageSize) break;
 
       pass.after = page.at(-1)!;
@@ -121,7 +131,10 @@ export class ScheduleRefresh {
     }
 
     this.#pass = undefined;
-    if (!pass.hasSkipped) pass.keys.forEach(key => this.#checkedAt.set(key, pass.began));
+    if (!pass.hasSkipped) {
+      pass.keys.forEach(key => this.#checkedAt.set(key, pass.began));
+      this.#movesQueues = Boolean(options?.queues);
+    }
     return 'done';
   }
 
@@ -136,11 +149,14 @@ export class ScheduleRefresh {
     return { began, since: Math.max(0, checkedAt - overlap), keys, after: null, hasSkipped: false };
   }
 
-  async #refresh(page: readonly RecurringJob[], pass: Pass): Promise<void> {
+  async #refresh(page: readonly RecurringJob[], pass: Pass, newer: readonly ExecutorSnapshot[]): Promise<void> {
     const revised = (job: RecurringJob) => {
-      const isOwn = pass.keys.has(definitionKeyText(job.template)) && !isDeclared(job) && job.unreadable === undefined;
-      const template = isOwn ? this.#followed(job) : job.template;
-      return haveSameOptions(template, job.template) ? null : template;
+      const stored = job.template;
+      const isOwn = pass.keys.has(definitionKeyText(stored)) && !newer.some(executor => isWriterOf(executor, stored));
+      if (!isOwn || isDeclared(job) || job.unreadable !== undefined) return null;
+
+      const template = { ...this.#followed(job), ...(!this.#movesQueues && { queue: stored.queue }) };
+      return haveSameOptions(template, stored) ? null : template;
     };
 
     const stale = page.filter(job => revised(job) !== null);
@@ -162,21 +178,24 @@ export class ScheduleRefresh {
 }
 
 /**
- * Selects what this executor writes: of the active executors that have an item, only the most recently started does.
+ * The active executors that started after this one, or all if it isn't listed. Only the newest executor that has a schedule writes it.
  * So two releases that run side by side don't overwrite each other, and the older one takes over after a rollback.
+ *
+ * @param items what this executor could write. Without any, nothing is read
  */
-export async function ownedBy<Item>(
+export async function newerExecutors(
   { store, lease }: Pick<ScheduleRefreshParts, 'store' | 'lease'>,
-  items: readonly Item[],
-  has: (executor: ExecutorSnapshot, item: Item) => boolean,
-): Promise<Item[]> {
+  items: readonly unknown[],
+): Promise<ExecutorSnapshot[]> {
   const active = items.length === 0 ? [] : await store?.executors({ onlyActive: true, skipsRunning: true });
   const executors = (active ?? []).toSorted(newestFirst);
+  const own = executors.findIndex(({ id }) => id === lease?.executorId);
 
-  return items.filter(item => {
-    const newest = executors.find(executor => has(executor, item));
-    return newest === undefined || newest.id === lease?.executorId;
-  });
+  return own === -1 ? executors : executors.slice(0, own);
+}
+
+function isWriterOf(executor: ExecutorSnapshot, lane: Pick<JobTemplate, 'name' | 'version' | 'queue'>): boolean {
+  return executor.definitions !== null && serves(executor, lane);
 }
 
 function newestFirst(a: ExecutorSnapshot, b: ExecutorSnapshot): number {

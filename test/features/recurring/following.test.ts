@@ -149,10 +149,11 @@ forEachStore(app => {
   test("the newest release refreshes a schedule, also after an old process's upsert, and a rollback restores it", async () => {
     const upsert = () => tenant().upsert('r', { cron, job: report().create() });
     await upsert();
-    await app.start(handler(report({ queue: 'old' })));
+    const queues = ['default', 'old', 'reports'];
+    await app.startOn(queues, handler(report({ queue: 'old' })));
     await queueIs('old');
 
-    const deployed = await app.start(handler(changed));
+    const deployed = await app.startOn(queues, handler(changed));
     await queueIs('reports');
     await upsert();
     await queueIs('reports');

@@ -38,6 +38,27 @@ forEachDriver(driver => {
     expect(await templateOf('r')).toMatchObject({ queue: 'new' });
   });
 
+  test('a newer executor of some queues leaves the schedules of the others to an older one', async () => {
+    await schedules().upsert('bulk', { cron, job: report().create(1, { queue: 'bulk' }) });
+    await schedules().upsert('default', { cron, job: report().create(1) });
+    const metadata = { definitions: [{ name: 'report', version: '1' }], queues: ['default'] };
+    await hosts[0]!.jobs.store.register({ id: 'new', name: 'new', host: 'h', leaseUntil: null, metadata });
+
+    await refreshBy(report({ priority: 5 }), 'old').run();
+
+    expect([await templateOf('bulk'), await templateOf('default')]).toMatchObject([{ priority: 5 }, { priority: 0 }]);
+  });
+
+  test("a running executor doesn't take a schedule out of the queue that a later upsert gave it", async () => {
+    const old = refreshBy(report());
+    await old.run();
+    await schedules().upsert('r', { cron, job: report({ queue: 'mail' }).create(1) });
+
+    await old.run();
+
+    expect(await templateOf('r')).toMatchObject({ queue: 'mail' });
+  });
+
   test("a newer executor of another service's queue doesn't keep an executor from refreshing", async () => {
     await schedules().upsert('r', { cron, job: report({ queue: 'eu' }).create(1) });
     const metadata = { definitions: [{ name: 'report', version: '1' }], queues: ['us'] };
