@@ -63,7 +63,7 @@ function refuseSharedKeys(definitions: readonly DefinitionKey[]): void {
     const name = names.findLast(each => each !== keyName);
     const message =
       `"${names.join('" and "')}" would share the \`dedupe\` keys and the limit of "${keyName}". Give "${name}" keys ` +
-      `of its own: \`from: { '${name}': {}, … }\`.`;
+      `of its own: \`from: { '${name}': {}, … }\`. If it is the same work, convert the other's versions in its \`from\`.`;
     throw new InvalidOptionError('from', 'give each definition its own keys', name, { message });
   }
 }
@@ -75,8 +75,15 @@ function refuseUnchangedFailureJobs(definition: DefinitionKey, executors: readon
   if (current.length === 0 || conversions.length === 0) return;
 
   const lookups = executors.flatMap(each => [failureJobLookup([each]), cancelJobLookup([each])]);
-  const earlier = lookups.flatMap(lookup => conversions.map(lookup));
-  const same = current.find(job => earlier.some(each => each?.name === job.name && each.version === job.version));
+  const same = current.find(({ name, version }) => {
+    const versionsFor = (key: DefinitionKey) =>
+      lookups.flatMap(lookup => (lookup(key)?.name === name ? lookup(key)!.version : []));
+
+    // A kept handler of the old version may share the new failure job. That must not refuse its release, nor a restart.
+    const isOnlyVersion = (key: DefinitionKey) =>
+      new Set(versionsFor(key)).size === 1 && versionsFor(key)[0] === version;
+    return !versionsFor(definition).includes(version) && conversions.some(isOnlyVersion);
+  });
   if (same) throw unchangedFailureJobError(definition, same);
 }
 

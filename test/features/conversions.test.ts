@@ -176,6 +176,16 @@ forEachStore(world => {
       await expect(run(unchanged)).rejects.toThrow(InvalidOptionError);
       await run(pay(3, failed('3')));
     });
+
+    test('may also belong to the kept definition of the old version', async () => {
+      const shared = failed('2');
+      const kept = (failure: object) => defineWorkflow({ name: 'pay', schema, [option]: failure });
+      await run(kept(failed('1')));
+      await run(kept(shared));
+
+      await expect(run(pay(2, shared))).resolves.toBeDefined();
+      await expect(run(pay(2, shared))).resolves.toBeDefined();
+    });
   });
 
   test('a failure job with its own `from` gets the current payload of a job that failed under the old code', async () => {

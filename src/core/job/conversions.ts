@@ -102,7 +102,8 @@ export function registerConversions(definition: DefinitionKey, failureJobs: read
 export function unchangedFailureJobError(original: DefinitionKey, { name, version }: DefinitionKey): Error {
   const message =
     `"${name}" gets the payload of "${original.name}", which \`from\` converts. Give "${name}" a new \`version\` too, ` +
-    `and \`from: { '${version}': old => … }\`. If it reads nothing that has changed, write \`old => old\`.`;
+    `and \`from: { '${version}': old => … }\`. If it reads nothing that has changed, write \`old => old\`. ` +
+    "A new failure job needs only `version: '2'`.";
   return new InvalidOptionError('from', 'come with a new version of the failure job', name, { message });
 }
 
