@@ -219,6 +219,13 @@ forEachDriver(driver => {
       ]);
     });
 
+    test('keeps the former names of a message that is forwarded', async () => {
+      const received = { id: 'm', name: 'paid', version: '1', content: '{}', formerNames: ['charged'] };
+      await jobs.unitOfWork.execute(async unit => unit.outbox.add(received));
+
+      expect(readDocument((await outboxOf(app, 'm')).document)).toEqual(received);
+    });
+
     test('adds nothing for an id that a release with other former names has added', async () => {
       const created = current.create({ order: 'a', cents: '7' }, { id: 'm' });
       const add = (message: Message) => jobs.unitOfWork.execute(async unit => unit.outbox.add(message));
