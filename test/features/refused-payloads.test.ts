@@ -181,22 +181,17 @@ forEachStore(world => {
     expect((await job()).state).toBe(state);
   });
 
-  test.each([
-    ['5h', ['ab'], { state: 'queued', failureCount: 0 }],
-    ['25h', ['ab', 'a', 'b'], { state: 'failed' }],
-  ] as const)('a `RetryAfterError` of %s from a batch leads to the calls %j', async (wait, expected, member) => {
-    const { older } = releases({ retry: false });
-    const calls: string[] = [];
+  test("one member's `RetryAfterError` doesn't delay the rest of its batch", async () => {
+    const { older } = releases();
     await world.jobs.submit(['a', 'b'].map(id => older.create(id, { id })));
     const batched = transactionalBatch({ size: 2 }, (_, batch) => {
-      calls.push(batch.map(({ id }) => id).join(''));
-      throw new RetryAfterError(wait);
+      if (batch.some(({ id }) => id === 'b')) throw new RetryAfterError('5h');
     });
     await world.start([world.jobs.handler(older, batched)]);
     await until(() => world.eventsOf('attempt_settled').length === 2);
 
-    expect([calls, await job('a'), await job('b')]).toMatchObject([expected, member, member]);
-    if (wait === '5h') expect(await dueInMs('b')).toBe(5 * hour);
+    expect(await job('a')).toMatchObject({ state: 'succeeded' });
+    expect(await dueInMs('b')).toBe(5 * hour);
   });
 
   test("a payload that isn't JSON fails its job at once", async () => {

@@ -4,7 +4,6 @@ import { LockMode } from '@mikro-orm/core';
 import {
   InboxMessage,
   PermanentError,
-  RetryAfterError,
   SnoozeError,
   type BatchConsumed,
   type ConsumeBatchOptions,
@@ -140,16 +139,6 @@ forEachDriver(driver => {
     await expectEffectsOf('ac');
     expect(await failureCounts()).toBe(failures);
     expect(world.logged[0]).toMatchObject({ event: 'batch_split', consumer: 'billing', size: 3 });
-  });
-
-  test('a `RetryAfterError` postpones all messages of a batch, without a failure', async () => {
-    const results = await consume('abc', () => Promise.reject(new RetryAfterError('5h')));
-    world.time.advance(4 * 3_600_000);
-    await consume('abc');
-    expect([calls, outcomesOf(results), await failureCounts()]).toEqual([['abc'], 'busy busy busy', '000']);
-
-    world.time.advance(3_600_000);
-    expect(outcomesOf(await consume('abc'))).toBe('processed processed processed');
   });
 
   test('a message that has failed is retried alone', async () => {

@@ -181,12 +181,6 @@ export function retryFor(
     : { at: asked.isMinimum ? Math.max(asked.at, afterBackoff) : asked.at };
 }
 
-/** The time for which a `RetryAfterError` postpones all members of a batch. Null if each must run alone to find out. */
-export function sharedRetryAt(error: unknown, now: Micros): Micros | null {
-  const asked = classify(error, now);
-  return asked.kind === 'throttled' && asked.at <= now + microsOfMs(dayInMs) ? asked.at : null;
-}
-
 /** It omits the requested time, so that the dead letters of one cause form one group. */
 function waitRefusal(limit: string, cause: unknown): Error {
   return permanentRefusal(`Not retried, because the requested wait (Retry-After) exceeds ${limit}.`, { cause });

@@ -1,8 +1,6 @@
 import { awaitHandler } from '../../../core/attempts/await-work.ts';
 import type { JobBatching } from '../../../core/attempts/batch-handler.ts';
 import type { AttemptAbortedError } from '../../../core/attempts/handler.ts';
-import { sharedRetryAt } from '../../../core/attempts/settlement.ts';
-import { dateOf } from '../../../core/basics/clock.ts';
 import { loggableError } from '../../../core/basics/error-text.ts';
 import { SnoozeError } from '../../../core/basics/handler-errors.ts';
 import type { JobStore } from '../../../core/contracts/job-store.ts';
@@ -172,12 +170,9 @@ export class JobBatchRunner<Em> {
         'a transaction that several jobs shared has failed; no failure is counted, and each job runs alone',
       );
 
-      const retryAt = sharedRetryAt(error, this.#parts.clock.now());
       for (const { run, state } of members) {
         const isLeft = !transaction.mayHaveCommitted || (await this.#isUncommitted(run));
-        // A wrapped handler may have had effects, so only its retry policy may repeat it.
-        const snooze = isLeft && retryAt && this.#parts.sharedSlots.of(run.attempt) && new SnoozeError(dateOf(retryAt));
-        state.moveTo(isLeft && !retryAt ? { kind: 'joining' } : { kind: 'failed', error: snooze || error });
+        state.moveTo(isLeft ? { kind: 'joining' } : { kind: 'failed', error });
       }
     }
   }
