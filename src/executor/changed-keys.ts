@@ -76,13 +76,11 @@ function refuseUnchangedFailureJobs(definition: DefinitionKey, executors: readon
 
   const lookups = executors.flatMap(each => [failureJobLookup([each]), cancelJobLookup([each])]);
   const same = current.find(({ name, version }) => {
-    const versionsFor = (key: DefinitionKey) =>
-      lookups.flatMap(lookup => (lookup(key)?.name === name ? lookup(key)!.version : []));
+    const hadThisJob = (key: DefinitionKey) =>
+      lookups.map(lookup => lookup(key)).some(job => job?.name === name && job.version === version);
 
-    // A kept handler of the old version may share the new failure job. That must not refuse its release, nor a restart.
-    const isOnlyVersion = (key: DefinitionKey) =>
-      new Set(versionsFor(key)).size === 1 && versionsFor(key)[0] === version;
-    return !versionsFor(definition).includes(version) && conversions.some(isOnlyVersion);
+    // A kept handler of the old version may share the new failure job, which must not refuse a restart of that release.
+    return !hadThisJob(definition) && conversions.some(hadThisJob);
   });
   if (same) throw unchangedFailureJobError(definition, same);
 }

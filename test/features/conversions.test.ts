@@ -181,10 +181,16 @@ forEachStore(world => {
       const shared = failed('2');
       const kept = (failure: object) => defineWorkflow({ name: 'pay', schema, [option]: failure });
       await run(kept(failed('1')));
-      await run(kept(shared));
+      const handlers = [kept(shared), pay(2, shared)].map(definition => recorder(definition as never)[0]);
+      await world.jobs.executor({ handlers }).runUntilIdle();
 
-      await expect(run(pay(2, shared))).resolves.toBeDefined();
-      await expect(run(pay(2, shared))).resolves.toBeDefined();
+      await expect(world.jobs.executor({ handlers }).runUntilIdle()).resolves.toBeDefined();
+    });
+
+    test('is refused if it has changed only for another definition', async () => {
+      for (const version of ['1', '2']) await run(defineWorkflow({ name: 'pay', schema, [option]: failed(version) }));
+
+      await expect(run(pay(2, failed('2')))).rejects.toThrow(/a new `version` too/);
     });
   });
 
