@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { InvalidMessageError, type Message, type RenamedMessage } from '../core/messages/message.ts';
+import { renamedTo, InvalidMessageError, type Message, type RenamedMessage } from '../core/messages/message.ts';
 
 /** The header in which the outbox relay (`jobs.relay()`) sends a message's `key`. */
 export const keyHeader = 'ordering-key';
@@ -22,6 +22,7 @@ export function readDocument(document: string): RenamedMessage {
   }
 
   const { id, name, version, content, formerNames } = read as RenamedMessage;
+  if (Array.isArray(formerNames)) renamedTo.set(formerNames, name);
   return { id, name, version, content, ...(formerNames !== undefined && { formerNames }) };
 }
 

@@ -220,10 +220,15 @@ forEachDriver(driver => {
     });
 
     test('keeps the former names of a message that is forwarded', async () => {
-      const received = { id: 'm', name: 'paid', version: '1', content: '{}', formerNames: ['charged'] };
-      await jobs.unitOfWork.execute(async unit => unit.outbox.add(received));
+      const sent = { id: 'm', name: 'paid', version: '1', content: '{}', formerNames: ['charged'] };
+      const received = readDocument(JSON.stringify(sent));
+      await jobs.unitOfWork.execute(async unit => {
+        unit.outbox.add({ ...received, id: 'forwarded' });
+        unit.outbox.add({ ...received, id: 'derived', name: 'audit' });
+      });
 
-      expect(readDocument((await outboxOf(app, 'm')).document)).toEqual(received);
+      expect(readDocument((await outboxOf(app, 'forwarded')).document)).toEqual({ ...sent, id: 'forwarded' });
+      expect(readDocument((await outboxOf(app, 'derived')).document)).not.toHaveProperty('formerNames');
     });
 
     test('adds nothing for an id that a release with other former names has added', async () => {
