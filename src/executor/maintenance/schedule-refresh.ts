@@ -57,10 +57,10 @@ export class ScheduleRefresh {
   readonly #checkedAt = new Map<string, Micros>();
   readonly #warned = new Set<string>();
   /**
-   * An executor of all queues changes a row's queue only in its first pass. A later upsert may come from a newer release,
-   * whose executors might not serve this one's queue, and so could never move the schedule back.
+   * Only the first pass changes a row's queue, and it yields to no executor of fewer queues, which may be unable to. A later
+   * upsert may come from a newer release that doesn't serve this one's queue, and so could never move the schedule back.
    */
-  #movesQueues = true;
+  #isFirstPass = true;
   #rereadAt: Micros = 0;
   #pass: Pass | undefined;
 
@@ -123,7 +123,7 @@ export class ScheduleRefresh {
       if (!mayContinue()) return 'backlog';
 
       const page = await recurring.changedRecurring(changed, pass.after, pageSize);
-      await this.#refresh(page, pass, newer);
+      await this.#refresh(page, pass, this.#isFirstPass ? [] : newer);
       if (page.length < pageSize) break;
 
       pass.after = page.at(-1)!;
@@ -133,7 +133,7 @@ export class ScheduleRefresh {
     this.#pass = undefined;
     if (!pass.hasSkipped) {
       pass.keys.forEach(key => this.#checkedAt.set(key, pass.began));
-      this.#movesQueues = Boolean(options?.queues);
+      this.#isFirstPass = false;
     }
     return 'done';
   }
@@ -155,7 +155,7 @@ export class ScheduleRefresh {
       const isOwn = pass.keys.has(definitionKeyText(stored)) && !newer.some(executor => isWriterOf(executor, stored));
       if (!isOwn || isDeclared(job) || job.unreadable !== undefined) return null;
 
-      const template = { ...this.#followed(job), ...(!this.#movesQueues && { queue: stored.queue }) };
+      const template = { ...this.#followed(job), ...(!this.#isFirstPass && { queue: stored.queue }) };
       return haveSameOptions(template, stored) ? null : template;
     };
 

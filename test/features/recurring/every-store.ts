@@ -15,10 +15,6 @@ export interface Application {
   clock: ManualClock;
   /** Starts an executor a millisecond after the previous one. It stops with the test. */
   start(...handlers: ReadonlyArray<RegisteredHandler<never>>): Promise<{ stop(): Promise<void> }>;
-  startOn(
-    queues: string[] | undefined,
-    ...handlers: ReadonlyArray<RegisteredHandler<never>>
-  ): Promise<{ stop(): Promise<void> }>;
 }
 
 /** Defines the tests for the memory store and for each database. */
@@ -36,18 +32,16 @@ export function forEachStore(define: (app: Application) => void): void {
   });
 }
 
-function useApplication(open: () => Omit<Application, 'start' | 'startOn'>): Application {
+function useApplication(open: () => Omit<Application, 'start'>): Application {
   const executors: Array<{ stop(): Promise<void> }> = [];
   const app = {} as Application;
 
-  app.start = (...handlers) => app.startOn(undefined, ...handlers);
-  app.startOn = async (queues, ...handlers) => {
+  app.start = async (...handlers) => {
     app.clock.advance(1);
     // Without a lease, because tests advance the clock by days.
     const executor = app.jobs.executor({
       handlers: handlers as never,
       lease: false,
-      queues,
       concurrency: 1,
       maintenanceInterval: 50,
     });

@@ -19,7 +19,6 @@ const other = handler(defineJob<null>()({ name: 'other' }));
 forEachStore(app => {
   const tenant = () => app.jobs.scope('acme').recurring;
   const jobs = async () => (await app.jobs.admin.list()).jobs;
-  const queueIs = (queue: string) => until(async () => (await tenant().get('r'))?.queue === queue);
 
   async function drain(...handlers: Array<ReturnType<typeof handler>>) {
     const kit = testJobs(app.jobs);
@@ -148,18 +147,18 @@ forEachStore(app => {
 
   test("the newest release refreshes a schedule, also after an old process's upsert, and a rollback restores it", async () => {
     const upsert = () => tenant().upsert('r', { cron, job: report().create() });
+    const priorityIs = (priority: number) => until(async () => (await tenant().runNow('r'))?.priority === priority);
     await upsert();
-    const queues = ['default', 'old', 'reports'];
-    await app.startOn(queues, handler(report({ queue: 'old' })));
-    await queueIs('old');
+    await app.start(handler(report({ priority: 1 })));
+    await priorityIs(1);
 
-    const deployed = await app.startOn(queues, handler(changed));
-    await queueIs('reports');
+    const deployed = await app.start(handler(report({ priority: 2 })));
+    await priorityIs(2);
     await upsert();
-    await queueIs('reports');
+    await priorityIs(2);
     await deployed.stop();
 
-    await queueIs('old');
+    await priorityIs(1);
   });
 
   const runOn = (queues: string[], definition: AnyDefinition) => {

@@ -39,14 +39,26 @@ forEachDriver(driver => {
   });
 
   test('a newer executor of some queues leaves the schedules of the others to an older one', async () => {
+    const old = refreshBy(report({ priority: 5 }), 'old');
+    await old.run();
     await schedules().upsert('bulk', { cron, job: report().create(1, { queue: 'bulk' }) });
     await schedules().upsert('default', { cron, job: report().create(1) });
     const metadata = { definitions: [{ name: 'report', version: '1' }], queues: ['default'] };
     await hosts[0]!.jobs.store.register({ id: 'new', name: 'new', host: 'h', leaseUntil: null, metadata });
 
-    await refreshBy(report({ priority: 5 }), 'old').run();
+    await old.run();
 
     expect([await templateOf('bulk'), await templateOf('default')]).toMatchObject([{ priority: 5 }, { priority: 0 }]);
+  });
+
+  test('a starting executor moves a schedule that a newer executor of its old queue could not', async () => {
+    await schedules().upsert('r', { cron, job: report().create(1) });
+    const metadata = { definitions: [{ name: 'report', version: '1' }], queues: ['default'] };
+    await hosts[0]!.jobs.store.register({ id: 'new', name: 'new', host: 'h', leaseUntil: null, metadata });
+
+    await refreshBy(report({ queue: 'mail' }), 'both').run();
+
+    expect(await templateOf('r')).toMatchObject({ queue: 'mail' });
   });
 
   test("a running executor doesn't take a schedule out of the queue that a later upsert gave it", async () => {
