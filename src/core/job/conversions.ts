@@ -103,7 +103,7 @@ export function unchangedFailureJobError(original: DefinitionKey, { name, versio
   const message =
     `"${name}" gets the payload of "${original.name}", which \`from\` converts. Give "${name}" a new \`version\` too, ` +
     `and \`from: { '${version}': old => … }\`. If it reads nothing that has changed, write \`old => old\`. ` +
-    "A new failure job needs only `version: '2'`.";
+    "A new failure job needs only `version: '2'`. If a kept old definition shares it, run both in one executor.";
   return new InvalidOptionError('from', 'come with a new version of the failure job', name, { message });
 }
 
