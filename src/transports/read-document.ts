@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { renamedTo, InvalidMessageError, type Message, type RenamedMessage } from '../core/messages/message.ts';
+import { InvalidMessageError, type Message, type RenamedMessage } from '../core/messages/message.ts';
 
 /** The header in which the outbox relay (`jobs.relay()`) sends a message's `key`. */
 export const keyHeader = 'ordering-key';
@@ -21,9 +21,8 @@ export function readDocument(document: string): RenamedMessage {
     );
   }
 
-  const { id, name, version, content, formerNames } = read as RenamedMessage;
-  if (Array.isArray(formerNames)) renamedTo.set(formerNames, name);
-  return { id, name, version, content, ...(formerNames !== undefined && { formerNames }) };
+  const { id, name, version, content, names } = read as RenamedMessage;
+  return { id, name, version, content, ...(names !== undefined && { names }) };
 }
 
 /** Lenient decoders, such as `toString()` in a `read` function, write U+FFFD for bytes that aren't UTF-8. */

@@ -220,15 +220,14 @@ forEachDriver(driver => {
     });
 
     test('keeps the former names of a message that is forwarded', async () => {
-      const sent = { id: 'm', name: 'paid', version: '1', content: '{}', formerNames: ['charged'] };
-      const received = readDocument(JSON.stringify(sent));
+      const sent = { id: 'm', name: 'paid', version: '1', content: '{}', names: ['paid', 'charged'] };
       await jobs.unitOfWork.execute(async unit => {
-        unit.outbox.add({ ...received, id: 'forwarded' });
-        unit.outbox.add({ ...received, id: 'derived', name: 'audit' });
+        unit.outbox.add({ ...sent, id: 'forwarded' });
+        unit.outbox.add({ ...sent, id: 'derived', name: 'audit' });
       });
 
       expect(readDocument((await outboxOf(app, 'forwarded')).document)).toEqual({ ...sent, id: 'forwarded' });
-      expect(readDocument((await outboxOf(app, 'derived')).document)).not.toHaveProperty('formerNames');
+      expect(readDocument((await outboxOf(app, 'derived')).document)).not.toHaveProperty('names');
     });
 
     test('adds nothing for an id that a release with other former names has added', async () => {
