@@ -284,6 +284,9 @@ function unlessThrown<T>(compute: () => T): T | undefined {
 export function inScope(value: unknown, scope: string): Submission & { readonly passed: readonly DefinedOption[] } {
   const { defaults, passed, keyError } = originOf(value);
   const submission = value as Submission;
+  // A definition from a package with its own copy of 1.6 doesn't say what was passed.
+  if (passed === undefined) return { ...submission, passed: [...definedOptions, ...keyFields] };
+
   const template = {
     ...submission,
     ...(!passed.includes('scope') && scope !== '' && { scope }),

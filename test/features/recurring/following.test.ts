@@ -291,6 +291,19 @@ forEachStore(app => {
     }
   });
 
+  test('a job from a package with its own copy of 1.6 keeps all its options', async () => {
+    const job = {
+      ...report({ priority: 7 }).create(null, { scope: 'acme' }),
+      [Symbol.for('mikro-orm-jobs.submission')]: true,
+    };
+    await tenant().upsert('r', { cron, job });
+    app.clock.advance(dayMs);
+
+    await runOn(['default'], report());
+
+    expect(await jobs()).toMatchObject([{ priority: 7, state: 'succeeded' }]);
+  });
+
   test('a job whose limit key needs a scope is refused without one', async () => {
     await expect(app.jobs.submit(changed.create())).rejects.toThrow(InvalidSubmissionError);
     await expect(app.jobs.recurring.upsert('r', { cron, job: changed.create() })).rejects.toThrow(/limit\.key/);
