@@ -285,7 +285,9 @@ export function inScope(value: unknown, scope: string): Submission & { readonly 
   const { defaults, passed, keyError } = originOf(value);
   const submission = value as Submission;
   // A definition from a package with its own copy of 1.6 doesn't say what was passed.
-  if (passed === undefined) return { ...submission, passed: [...definedOptions, ...keyFields] };
+  if (passed === undefined) {
+    return { ...submission, passed: [...definedOptions, ...keyFields.filter(key => submission[key] !== undefined)] };
+  }
 
   const template = {
     ...submission,

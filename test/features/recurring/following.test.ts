@@ -291,7 +291,7 @@ forEachStore(app => {
     }
   });
 
-  test('a job from a package with its own copy of 1.6 keeps all its options', async () => {
+  test('a job from a package with its own copy of 1.6 keeps its options, and gains a missing limit', async () => {
     const job = {
       ...report({ priority: 7 }).create(null, { scope: 'acme' }),
       [Symbol.for('mikro-orm-jobs.submission')]: true,
@@ -299,9 +299,9 @@ forEachStore(app => {
     await tenant().upsert('r', { cron, job });
     app.clock.advance(dayMs);
 
-    await runOn(['default'], report());
+    await runOn(['default'], report({ limit: byScope }));
 
-    expect(await jobs()).toMatchObject([{ priority: 7, state: 'succeeded' }]);
+    expect(await jobs()).toMatchObject([{ priority: 7, limitKey: 'acme', state: 'succeeded' }]);
   });
 
   test('a job whose limit key needs a scope is refused without one', async () => {
