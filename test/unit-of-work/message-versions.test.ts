@@ -223,7 +223,7 @@ forEachDriver(driver => {
       const sent = { id: 'm', name: 'paid', version: '1', content: '{}', names: ['paid', 'charged'] };
       await jobs.unitOfWork.execute(async unit => {
         unit.outbox.add({ ...sent, id: 'forwarded' });
-        unit.outbox.add({ ...sent, id: 'derived', name: 'audit' });
+        unit.outbox.add({ ...sent, id: 'derived', name: 'charged' });
       });
 
       expect(readDocument((await outboxOf(app, 'forwarded')).document)).toEqual({ ...sent, id: 'forwarded' });
