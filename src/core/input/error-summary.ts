@@ -10,15 +10,20 @@ export const detailMarkers = [`\n${causePrefix}`, '\n  {'] as const;
  * @param change is applied to the error and to the cause separately, so that neither affects the other's mask or length
  */
 export function errorSummary(error: string, change: (line: string) => string = line => line): string {
+  return summaryLines(error)
+    .map(line => change(line))
+    .join(`; ${causePrefix}`);
+}
+
+/** The line of the error, and that of its innermost cause if it adds anything. */
+export function summaryLines(error: string): string[] {
   const [outer = '', ...causes] = error.split(`\n${causePrefix}`);
   // Zod 3 also lists its issues as `errors`, which are stored as causes.
   const issue = firstIssueOf(outer);
   const line = issue ?? firstLine(outer);
   const cause = issue === undefined ? innermostOf(causes) : undefined;
 
-  return cause === undefined || isQuotedIn(line, cause)
-    ? change(line)
-    : `${change(line)}; ${causePrefix}${change(cause)}`;
+  return cause === undefined || isQuotedIn(line, cause) ? [line] : [line, cause];
 }
 
 /** Reads the issue by its indentation, because a long message is stored without its middle, and isn't valid JSON. */
