@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { listAdvice } from '../../core/input/list-advice.ts';
 import { InvalidOptionError } from '../../index.ts';
 
@@ -31,6 +32,8 @@ export class Access {
   readonly actor: string;
   readonly scopes: 'all' | readonly string[];
   readonly formFields: ReadonlyArray<readonly [string, string]>;
+  /** Identifies the rendered page in its forms, so that the server recognizes a form that is submitted twice. */
+  requestId: string = randomUUID();
   readonly mayReadMessages: boolean;
   readonly #permissions: ReadonlyArray<Permission | OptIn>;
 
