@@ -19,6 +19,15 @@ test.each([
   ['1d', at(23, 14, 2)],
   ['13:40', at(24, 13, 40)],
   ['14:40', at(23, 14, 40)],
+  ['13:40:00', at(24, 13, 40)],
+  ['today', at(24, 0)],
+  ['Yesterday', at(23, 0)],
+  ['9am', at(24, 9)],
+  ['9:30pm', at(23, 21, 30)],
+  ['12am', at(24, 0)],
+  ['12pm', at(24, 12)],
+  ['noon', at(24, 12)],
+  ['yesterday 9am', at(23, 9)],
   ['2026-12-20', at(20, 0)],
   ['2026-12-20T10:00:00Z', new Date('2026-12-20T10:00:00Z')],
 ])('--since %s', (text, expected) => {
@@ -30,6 +39,10 @@ test.each([
   ['in 10 minutes', at(24, 14, 12)],
   ['14:40', at(24, 14, 40)],
   ['13:40', at(25, 13, 40)],
+  ['9am', at(25, 9)],
+  ['tomorrow 9pm', at(25, 21)],
+  ['now', at(24, 14, 2)],
+  ['2026-12-20', at(20, 0)],
 ])('--at %s', (text, expected) => {
   expect(parseTime('at', text, now)).toEqual(expected);
 });
@@ -40,6 +53,25 @@ test.each(['', '1M', '2026-02-30', '2026-04-31T10:00Z', 'in 2h', '25:00', '13', 
     expect(() => parseTime('since', text, now)).toThrow(`Invalid --since "${text}"`);
   },
 );
+
+test.each([
+  ['since', 'today 9pm', 'in the future'],
+  ['since', '2062-12-24', 'in the future'],
+  ['at', 'today 9am', 'in the past'],
+  ['at', 'today', 'in the past'],
+  ['at', '99999999w', 'Use a duration'],
+  ['before', 'yesterday 9', 'A number alone is ambiguous'],
+  ['before', '01/02/2026', 'day and month is ambiguous'],
+  ['before', 'yesterday midnight', 'Midnight is ambiguous'],
+  ['before', '9am CET', 'another time zone'],
+] as const)('--%s %s is refused with the cause', (option, text, cause) => {
+  expect(() => parseTime(option, text, now)).toThrow(cause);
+});
+
+test('a period may end in the future, and start by a clock that is slightly ahead', () => {
+  expect(parseTime('before', 'tomorrow', now)).toEqual(at(25, 0));
+  expect(parseTime('since', new Date(now + 5000).toISOString(), now).getTime()).toBe(now + 5000);
+});
 
 test.each([
   [at(24, 13, 41), '13:41:00'],
@@ -79,11 +111,11 @@ test('any string in a suggested command is quoted as one shell word', () => {
 });
 
 test('a typo gets a suggestion, and an unrelated word gets none', () => {
-  const names = ['status', 'list', 'retry', 'resurrect'];
-  expect(['stauts', 'lst', 'resur', 'retyr'].map(typed => closest(typed, names))).toEqual([
+  const names = ['status', 'list', 'retry', 'resume'];
+  expect(['stauts', 'lst', 'resu', 'retyr'].map(typed => closest(typed, names))).toEqual([
     'status',
     'list',
-    'resurrect',
+    'resume',
     'retry',
   ]);
   expect(closest('make-coffee', names)).toBeUndefined();

@@ -11,7 +11,7 @@ test.each([
 ])('with TZ=%s, a typed noon is %s UTC', (TZ, utc) => {
   const program = `
     import { parseTime } from '${parser}';
-    console.log(parseTime('2030-07-01T12:00', { now: 0, direction: 1 }).at.toISOString());
+    console.log(parseTime('2030-07-01T12:00', { now: 0, role: 'at' }).at.toISOString());
   `;
 
   const printed = execFileSync(process.execPath, ['--input-type=module', '--eval', program], { env: { TZ } });

@@ -21,7 +21,7 @@ export const filterOptions: Options = {
   reason: { value: 'REASON', isList: true, summary: 'Filters by failure reason: timeout, handler_error, …' },
   since: {
     value: 'TIME',
-    summary: 'Only jobs created (for finished states: finished) since 30m, 2h, 1d, 13:40 or 2026-12-24.',
+    summary: 'Only jobs created (for finished states: finished) since 30m, 9am, 13:40, yesterday or 2026-12-24.',
   },
   before: { value: 'TIME', summary: 'Only jobs created (for finished states: finished) before this time, such as 7d.' },
   subject: { value: 'SUBJECT', summary: 'Filters by subject, such as order:42.' },
