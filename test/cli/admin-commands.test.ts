@@ -84,6 +84,21 @@ test('recurring shows an interval, and a declared schedule that no executor fire
   expect((await operator.types('recurring')).out).not.toContain('no executor declares it');
 });
 
+test("a declared schedule's id needs no prefix, unless other schedules have that id", async () => {
+  const upsert = (scope: string, id: string, metadata = {}) =>
+    on.jobs.scope(scope).recurring.upsert(id, { cron: '@daily', job: sendMail.create({}, { metadata }) });
+  const pause = (...args: string[]) => operator.types('recurring', 'pause', 'report', '--json', ...args);
+  await upsert('', 'declared:report', declaredMetadata);
+  expect(JSON.parse((await pause()).out)).toEqual({ id: 'declared:report', scope: '' });
+
+  await upsert('acme', 'report');
+  expect(JSON.parse((await pause()).out)).toEqual({ id: 'report', scope: 'acme' });
+
+  await upsert('beta', 'report');
+  expect(await pause()).toMatchObject({ code: 2, err: expect.stringContaining('exists in 2 scopes') });
+  expect(JSON.parse((await pause('--scope', '')).out)).toEqual({ id: 'declared:report', scope: '' });
+});
+
 test("a message's error is masked in JSON too", async () => {
   await on.orm.em.fork().transactional(em => on.jobs.outbox.add(em, aMessage({ id: 'm1' })));
   await on.orm.em

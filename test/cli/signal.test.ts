@@ -73,6 +73,7 @@ test.each([
   ['larger than 8 MiB', ['-'], Array<Buffer>(9).fill(Buffer.alloc(2 ** 20, ' '))],
   ['Invalid JSON in standard input', ['-'], [Buffer.from('{"a":1,}')]],
   ['is read as Infinity', ['-'], [Buffer.from('[1e400]')]],
+  ['U+FFFD', ['"Zo\ufffd"'], undefined],
   ['The key "a" is repeated', ['{"a":1,"a":2}'], undefined],
   ['The value is empty', [''], undefined],
   ['"nix.json": file not found', ['--file', 'nix.json'], undefined],
@@ -88,7 +89,7 @@ test.each([
   [[], 'null', /Piped input is ignored/],
   [['null'], 'null', /^$/],
   [['{"id":12345678901234567890}'], '{"id":12345678901234567890}', /^$/],
-  [['"Zo\ufffd"'], '"Zo\ufffd"', /U\+FFFD/],
+  [['"Zo\\ufffd"'], '"Zo\ufffd"', /^$/],
 ])('beside a pipe, the arguments %j send %s and warn with %s', async (args, value, warning) => {
   expect(await send(args, [Buffer.from('true')])).toMatchObject({ code: 0, err: expect.stringMatching(warning) });
   expect(await stored()).toBe(value);

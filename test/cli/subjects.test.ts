@@ -43,13 +43,15 @@ test.each(['order:42', ' order:42 '])('find looks up the subject "%s"', async te
   expect([code, JSON.parse(out), err]).toMatchObject([0, { jobs: [{ id: 'a' }] }, '']);
 });
 
-test("find mentions a subject's jobs if the text matches others", async () => {
-  await on.jobs.submit(remind.create('7', { id: 'order:421' }));
+test.each(['order:42', 'order:421'])("find lists the job %s, and then the subject's jobs, each once", async id => {
+  await on.jobs.submit([remind.create('7', { id }), remind.create('42', { id: 'c' })]);
+  const idsFor = async (text: string) =>
+    (JSON.parse((await operator.types('find', text, '--json')).out) as { jobs: Array<{ id: string }> }).jobs.map(job => job.id); // prettier-ignore
 
-  const { out, err } = await operator.types('find', 'order:42', '--json');
+  expect(await idsFor('order:42')).toEqual([id, 'c', 'a']);
 
-  expect(JSON.parse(out)).toMatchObject({ jobs: [{ id: 'order:421' }] });
-  expect(err).toContain('`list --subject`');
+  await on.jobs.submit(remind.create('9', { id: 'order:9' }));
+  expect(await idsFor('order:9')).toEqual(['order:9']);
 });
 
 test('find takes a text that is too long for a subject', async () => {

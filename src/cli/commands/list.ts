@@ -1,3 +1,4 @@
+import { keyText } from '../../core/basics/job-key.ts';
 import { findByTypedId } from '../../core/input/search.ts';
 import { findMessages, hasReceivedMessages, keySearchNote } from '../../admin/operator/queries/messages.ts';
 import {
@@ -123,9 +124,7 @@ export const find: Command = {
   isReadOnly: true,
   run: async invocation => {
     const text = singleArg(invocation, 'search text');
-    const byText = await foundBy(invocation.jobs, text);
-    const bySubject = await foundBySubject(invocation.jobs, text);
-    const found = byText.jobs.length > 0 ? byText : (bySubject ?? byText);
+    const found = merged(await foundBy(invocation.jobs, text), await foundBySubject(invocation.jobs, text));
     const query = { by: 'text', text: text.trim(), depth: depthOf(invocation.values), limit: defaultLimit } as const;
     const messages = await findMessages(invocation.jobs, query, listMasking);
 
@@ -138,9 +137,6 @@ export const find: Command = {
     if (messages !== null && !invocation.isJson) printFoundMessages(invocation, messages, 'text');
     const isEmpty = messages !== null && found.jobs.length + messages.outgoing.length + messages.receipts.length === 0;
     if (isEmpty && (await hasReceivedMessages(invocation.jobs))) invocation.stderr.line(keySearchNote);
-    if (bySubject?.jobs.some(({ id, scope }) => !found.jobs.some(job => job.id === id && job.scope === scope))) {
-      invocation.stderr.line('Other jobs have this text as their subject. To see them, use `list --subject`.');
-    }
     // Scripts use the exit code to test for a job, so messages don't count.
     return found.jobs.length === 0 ? exitCodes.problemFound : exitCodes.ok;
   },
@@ -164,6 +160,16 @@ async function foundBySubject(jobs: Jobs, text: string): Promise<Matching | null
   }
 
   return null;
+}
+
+/** The job with the id stays first, where scripts read it. */
+function merged(byText: Matching, bySubject: Matching | null): Matching {
+  if (bySubject === null || byText.jobs.length === 0) {
+    return bySubject ?? byText;
+  }
+
+  const jobs = new Map([...byText.jobs, ...bySubject.jobs].map(job => [keyText(job), job]));
+  return { ...byText, jobs: [...jobs.values()], next: byText.next ?? bySubject.next };
 }
 
 type Matching = JobPage;

@@ -138,9 +138,15 @@ function commandFor({ name, summary, impact, previewText, doneText, act }: Actio
   };
 }
 
-/** @throws CliError if the recurring job doesn't exist, or exists in several scopes */
+/**
+ * Finds a recurring job by its id, or else a declared one by its id without the prefix.
+ *
+ * @throws CliError if there is none, or several scopes have one
+ */
 async function requireRecurring(jobs: Jobs, id: string, scope: string | undefined): Promise<RecurringSnapshot> {
-  const [found, ...others] = (await allRecurring(jobs, scope)).filter(job => job.id === id);
+  const all = await allRecurring(jobs, scope);
+  const [exact, ...others] = all.filter(job => job.id === id);
+  const found = exact ?? all.find(job => job.isDeclared && job.id === `declared:${id}`);
   if (found === undefined) {
     throw notFound(id);
   }

@@ -79,7 +79,13 @@ function valueOfArgument({ terminal, stderr }: Invocation, json: string | undefi
     throw usageError('The value is empty, as from an unset shell variable. To send no value, pass `null`.');
   }
 
-  const warn = (text: string) => stderr.line(styled('yellow', '! '), text);
+  // Node has already replaced the bytes that a file would be refused for.
+  if (json?.includes('\ufffd')) {
+    throw usageError(
+      "The value contains U+FFFD, which replaces bytes that aren't UTF-8. Check its encoding, or write \\ufffd if it is meant.",
+    );
+  }
+
   const parsed = parseSignalValue(json ?? 'null');
   if (!('value' in parsed)) {
     throw usageError(
@@ -89,10 +95,10 @@ function valueOfArgument({ terminal, stderr }: Invocation, json: string | undefi
 
   // The pipe isn't read to see if it has data: it may never close, or feed the shell loop that runs this command.
   if (json === undefined && terminal.input !== null) {
-    warn('Piped input is ignored, so the value is null. Add `-` to read standard input, or `null` to send no value.');
-  }
-  if (json?.includes('\ufffd')) {
-    warn("The value contains U+FFFD, which replaces bytes that aren't UTF-8. Check the encoding of its source.");
+    stderr.line(
+      styled('yellow', '! '),
+      'Piped input is ignored, so the value is null. Add `-` to read standard input, or `null` to send no value.',
+    );
   }
   if (parsed.loss !== null) {
     throw usageError(`The value was not sent. ${parsed.loss}`);
