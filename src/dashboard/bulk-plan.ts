@@ -87,7 +87,7 @@ export async function planForList(context: Context, name: BulkName, until: Date)
   });
   if (name === 'bulk-retry' && next !== null && jobs.some(({ limitKey }) => limitKey !== undefined)) {
     throw new BadRequestError(
-      'A search this large is retried newest first, which would reorder jobs with limit keys. Narrow it, retry an error group, or use `resurrect --text` on the command line.',
+      'A search this large is retried newest first, which would reorder jobs with limit keys. Narrow it, retry an error group, or use `retry --text` on the command line.',
     );
   }
 

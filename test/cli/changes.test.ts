@@ -19,7 +19,7 @@ beforeEach(async () => {
 });
 
 test('a single job is retried without a prompt, and the audit trail records the actor', async () => {
-  expect(await operator.types('resurrect', 'a')).toEqual({ code: 0, out: 'shop\n✓ a is queued\n', err: '' });
+  expect(await operator.types('retry', 'a')).toEqual({ code: 0, out: 'shop\n✓ a is queued\n', err: '' });
 
   expect(await stateOf('a')).toBe('queued');
   const { entries } = await on.jobs.admin.audit({ targets: ['a'] });
@@ -27,28 +27,38 @@ test('a single job is retried without a prompt, and the audit trail records the 
 });
 
 test('an inapplicable action names the alternative and exits with 1', async () => {
-  expect(await operator.types('retry', 'a')).toMatchObject({
+  expect(await operator.types('retry', 'a', '--attempts', 'remaining')).toMatchObject({
     code: 1,
-    out: 'shop\n✗ a has no attempts left: use `resurrect` to retry it with new attempts\n',
+    out: 'shop\n✗ a has no attempts left: use `--attempts new`\n',
   });
-  expect(await operator.types('retry', '--state', 'failed')).toMatchObject({
+  expect(await operator.types('retry', '--state', 'failed', '--attempts', 'remaining', '--yes')).toMatchObject({
     code: 1,
-    out: 'shop: 0 failed jobs would be retried with their remaining attempts.\n3 jobs skipped, no attempts left: use `resurrect` to retry with new attempts.\n',
+    out: 'shop: 0 failed jobs would be retried with their remaining attempts.\n3 jobs skipped, no attempts left: use `--attempts new`.\n',
   });
   expect(await operator.types('cancel', 'nix')).toMatchObject({ code: 1, out: 'shop\n✗ nix was not found\n' });
 });
 
-test.each(['retry', 'resurrect'])('%s reports the children of a succeeded parent', async command => {
+test('a confirmed retry by filter grants new attempts, and counts the dependent jobs', async () => {
+  await on.jobs.submit(aSubmission({ id: 'child', after: [{ scope: '', id: 'a' }] }));
+
+  const { code, out } = await new Operator(on, { answers: ['y', 'shop'] }).types('retry', '--name', 'mail.send', '--database', 'shop'); // prettier-ignore
+
+  expect([code, out.split('\n').at(-2)]).toEqual([0, '3 jobs queued, and 1 dependent job requeued.']);
+  expect([await stateOf('a'), await stateOf('child')]).toEqual(['queued', 'awaiting']);
+});
+
+test.each(['new', 'remaining'])('a retry with %s attempts reports the children of a succeeded parent', async which => {
+  const command = ['retry', '--attempts', which];
   await on.jobs.submit(aSubmission({ id: 'child', after: [{ scope: '', id: 'a' }] }));
   await on.store.markSucceeded({ scope: '', id: 'a' }, { resultRef: null });
   const out = 'shop\n✗ a has already succeeded\n';
 
-  expect(await operator.types(command, 'a', '--alone')).toMatchObject({ code: 1, out });
-  const first = await operator.types(command, 'a');
+  expect(await operator.types(...command, 'a', '--alone')).toMatchObject({ code: 1, out });
+  const first = await operator.types(...command, 'a');
 
   expect(await stateOf('child')).toBe('queued');
   expect(first).toMatchObject({ code: 1, out: `${out}✓ 1 dependent job requeued\n` });
-  expect((await operator.types(command, 'a', '--children')).err).toContain('it is the default');
+  expect((await operator.types(...command, 'a', '--children')).err).toContain('it is the default');
 });
 
 test('cancel --subject also cancels failed jobs, and cancel --name leaves them', async () => {
@@ -64,7 +74,7 @@ test('a retry says that another job has the dedupe key', async () => {
   await failJob(on, aSubmission({ id: 'old', dedupe: { key: 'k' }, maxAttempts: 1 }));
   await on.jobs.submit(aSubmission({ dedupe: { key: 'k' } }));
 
-  expect(await operator.types('resurrect', 'old')).toMatchObject({
+  expect(await operator.types('retry', 'old')).toMatchObject({
     code: 1,
     out: expect.stringContaining('dedupe key'),
   });
@@ -74,7 +84,7 @@ test('an action command takes the same filter as list', async () => {
   const filter = ['--state', 'failed', '--name', 'mail.send', '--since', '1d'];
   expect((await operator.types('list', ...filter)).out).toContain('3 jobs');
 
-  const { code, out } = await operator.types('resurrect', ...filter, '--yes');
+  const { code, out } = await operator.types('retry', '--attempts', 'new', ...filter, '--yes');
 
   expect(code).toBe(0);
   expect(out).toContain('shop: 3 failed jobs named mail.send, finished since 31 Dec 2029');
@@ -110,7 +120,11 @@ test.each([
     if (isConfirmed) await leave();
     return page;
   };
-  const jobs = { admin: { ...on.jobs.admin, list }, scope: (scope: string) => on.jobs.scope(scope) } as typeof on.jobs;
+  const jobs = {
+    events: on.jobs.events,
+    admin: { ...on.jobs.admin, list },
+    scope: (scope: string) => on.jobs.scope(scope),
+  } as typeof on.jobs;
   const { driver, orm, store, clock } = on;
   // The examples are the last thing that is shown before the change.
   const onWrite = (text: string) => void (isConfirmed ||= text.includes('STATE'));
@@ -130,7 +144,7 @@ test('with --json, stdout is one document', async () => {
   expect(JSON.parse(out)).toEqual({ matched: 1, affected: 1 });
   expect(err).toContain('shop: 1 unfinished job named report.build would be cancelled.');
 
-  const single = await operator.types('resurrect', 'a', 'nix', '--yes', '--json');
+  const single = await operator.types('retry', 'a', 'nix', '--yes', '--json');
   expect(JSON.parse(single.out)).toEqual({
     jobs: [
       { id: 'a', scope: '', answer: 'queued' },
@@ -143,7 +157,7 @@ test('Ctrl+C stops after the current batch and reports the progress', async () =
   const ctrlC = new AbortController();
   const onWrite = (text: string) => void (text.includes('would be retried') && ctrlC.abort());
   const operator = new Operator(on, { interrupted: ctrlC.signal, onWrite });
-  const { code, out } = await operator.types('resurrect', '--state', 'failed', '--yes');
+  const { code, out } = await operator.types('retry', '--attempts', 'new', '--state', 'failed', '--yes');
 
   expect(code).toBe(1);
   expect(out).toMatch(/3 jobs queued\. Stopped by Ctrl\+C/);
@@ -152,7 +166,7 @@ test('Ctrl+C stops after the current batch and reports the progress', async () =
 test('Ctrl+C during the count changes nothing', async () => {
   const operator = new Operator(on, { interrupted: AbortSignal.abort() });
 
-  expect(await operator.types('resurrect', '--state', 'failed', '--yes')).toMatchObject({ code: 2 });
+  expect(await operator.types('retry', '--attempts', 'new', '--state', 'failed', '--yes')).toMatchObject({ code: 2 });
   expect(await stateOf('a')).toBe('failed');
 });
 
@@ -165,7 +179,14 @@ test.each([
   ],
   [['purge', '--state', 'succeeded', '--yes', '--database', 'shop'], 'add --scope NAME'],
   [['retry', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],
-  [['retry', '--since', 'yesterday'], 'Invalid --since "yesterday". Use a duration'],
+  [['retry', '--since', 'last week'], 'Invalid --since "last week". Use a duration'],
+  [['retry', '--state', 'failed', '--yes'], 'add `--attempts new`, or `--attempts remaining`'],
+  [['retry', 'a', '--attempts', '3'], 'Use one of: new, remaining.'],
+  [['retry', 'a', '--attempts', 'remaining', '--redo', 'charge'], 'only with new attempts'],
+  [['resurrect', 'a'], 'was removed. Use `retry --attempts new`'],
+  [['reschedule', 'report', '--at', 'tomorrow', '9am', '--yes'], 'in quotes: --at "tomorrow 9am"'],
+  [['reschedule', '--at', '9:30', 'pm', 'report', '--yes'], 'in quotes: --at "9:30 pm"'],
+  [['reschedule', 'report', '--at', 'tomorrow', 'at', '9am', '--yes'], 'in quotes'],
 ])('%j is rejected', async (args, message) => {
   const { code, err } = await operator.types(...args);
 

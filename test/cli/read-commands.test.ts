@@ -90,7 +90,7 @@ test("show explains a job's state, and redacts secrets everywhere", async () => 
   const { code, out } = await operator.types('show', 'a');
 
   expect(code).toBe(0);
-  expect(out).toContain('To run it again, use `resurrect`.');
+  expect(out).toContain('To run it again, use `retry`.');
   expect(out).toContain('Error: ‹hidden› was refused');
   expect(out).toContain('"apiKey": "‹hidden /apiKey›"');
   const json = (await operator.types('show', 'a', '--json')).out;

@@ -33,7 +33,7 @@ test('with --copy-id, a script can repeat the command', async () => {
 });
 
 test.each([
-  [['a'], 1, "didn't succeed: use `resurrect`"],
+  [['a'], 1, "didn't succeed: use `retry`"],
   [['a', '--force'], 1, 'has the same unique or dedupe key as holder (queued)'],
   [['holder'], 1, "hasn't finished"],
   [['a', '--scope', 'globex'], 1, 'not found'],

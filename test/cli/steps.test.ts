@@ -67,7 +67,7 @@ test("--batch-of selects the members in the owner's scope, and rejects an unknow
   });
 });
 
-test('cancel also cancels the members, and resurrect --batch-of brings them back', async () => {
+test('cancel also cancels the members, and retry --batch-of brings them back', async () => {
   await runOwner(on.jobs, awaitLabels);
   await runOwner(on.jobs, awaitLabels, 'globex');
   await on.jobs.submit(printLabel.create({}, { scope: 'acme', id: 'label-9' }));
@@ -75,15 +75,25 @@ test('cancel also cancels the members, and resurrect --batch-of brings them back
   await operator.types('cancel', owner.id, '--scope', 'acme');
   expect(await idsOf('--state', 'cancelled')).toEqual(['acme label-1', 'acme label-2', 'acme label-3', 'acme order-1']);
 
-  await operator.types('resurrect', '--batch-of', owner.id, '--scope', 'acme', '--state', 'cancelled', '--yes');
+  await operator.types(
+    'retry',
+    '--attempts=new',
+    '--batch-of',
+    owner.id,
+    '--scope',
+    'acme',
+    '--state',
+    'cancelled',
+    '--yes',
+  );
   expect(await idsOf('--state', 'cancelled')).toEqual(['acme order-1']);
 });
 
-test('resurrect --redo runs the named steps again', async () => {
+test('retry --redo runs the named steps again', async () => {
   const ran: string[] = [];
   await runOwner(on.jobs, failAfterSteps(ran));
 
-  const { code } = await operator.types('resurrect', owner.id, '--redo', 'lines', '--redo', 'charge:2');
+  const { code } = await operator.types('retry', owner.id, '--redo', 'lines', '--redo', 'charge:2');
   await runOwner(on.jobs, failAfterSteps(ran));
 
   expect(code).toBe(0);
@@ -94,10 +104,10 @@ test.each([
   ['a filter', ['--state', 'failed', '--redo', 'lines'], 'exactly one job ID'],
   ['two ids', [owner.id, 'order-2', '--redo', 'lines'], 'exactly one job ID'],
   ['a mistyped name', [owner.id, '--redo', 'lnes'], 'lnes'],
-])('resurrect --redo with %s changes nothing', async (_, args, message) => {
+])('retry --redo with %s changes nothing', async (_, args, message) => {
   await runOwner(on.jobs, failAfterSteps([]));
 
-  expect(await operator.types('resurrect', ...args, '--yes')).toMatchObject({
+  expect(await operator.types('retry', ...args, '--yes')).toMatchObject({
     code: 2,
     err: expect.stringContaining(message),
   });
@@ -116,8 +126,8 @@ test('show names a caught failure, with a command that redoes a step of any name
   const { out } = await operator.types('show', owner.id);
 
   expect(out).toMatch(/ERROR OF STEP charge:jörg, a\\u001b .*\n  Error: declined/);
-  expect(out).toContain("resurrect --redo=$'charge:jörg, a\\x1b' --scope=acme order-1");
-  await operator.types('resurrect', `--redo=${name}`, '--scope=acme', owner.id);
+  expect(out).toContain("retry --redo=$'charge:jörg, a\\x1b' --scope=acme order-1");
+  await operator.types('retry', `--redo=${name}`, '--scope=acme', owner.id);
   expect(await on.jobs.scope('acme').steps(owner.id)).toMatchObject([{ name: 'lines' }]);
 });
 

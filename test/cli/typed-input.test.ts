@@ -80,14 +80,17 @@ describe('failure groups', () => {
     expect(await listed('list', ...filter)).toBe('a c');
   });
 
-  test.each([['retry'], ['resurrect'], ['mark-succeeded'], ['purge'], ['purge', '--scope', '']])(
-    '%s changes only the group (%#)',
-    async (...command: string[]) => {
-      expect(await operator.types(...command, ...filter, ...confirmed)).toMatchObject({ code: 0, err: '' });
+  test.each([
+    ['retry', '--attempts=remaining'],
+    ['retry', '--attempts=new'],
+    ['mark-succeeded'],
+    ['purge'],
+    ['purge', '--scope', ''],
+  ])('%s changes only the group (%#)', async (...command: string[]) => {
+    expect(await operator.types(...command, ...filter, ...confirmed)).toMatchObject({ code: 0, err: '' });
 
-      expect(await listed('list', '--state', 'failed')).toBe('b');
-    },
-  );
+    expect(await listed('list', '--state', 'failed')).toBe('b');
+  });
 
   test('a group is combined with the other filters', async () => {
     on.clock.advance(day);

@@ -98,13 +98,13 @@ test('both explain a cancel job, and why its workflow needs `redo`', async () =>
   expect((await operator.types('show', id)).out).toMatch(/CREATED BY A CANCELLATION\n +c .*cancelled +cart/);
   expect(noticeOf(await visitor.post(page, { action: 'retry' }))).toBe('retry.compensated');
   expect(noticeOf(await visitor.post(page, { action: 'repair', priority: '2' }))).toBe('repair.compensated');
-  for (const command of ['retry', 'resurrect']) {
-    expect(await operator.types(command, 'c')).toMatchObject({
+  for (const attempts of ['--attempts=remaining', '--attempts=new']) {
+    expect(await operator.types('retry', attempts, 'c')).toMatchObject({
       code: 1,
-      out: expect.stringContaining('resurrect --redo'),
+      out: expect.stringContaining('retry --redo'),
     });
   }
-  expect((await operator.types('resurrect', 'c', '--redo', 'reserve')).err).toContain('has succeeded');
+  expect((await operator.types('retry', 'c', '--redo', 'reserve')).err).toContain('has succeeded');
   expect((await on.jobs.get('c'))!.state).toBe('cancelled');
 });
 

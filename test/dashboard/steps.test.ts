@@ -338,7 +338,7 @@ forEachDriver(driver => {
 
       expect(await shown()).toMatch(/Retry those first.*labels batch incomplete/);
       expect(await shown(linkOf(await visitor.get(page), 'View failed members'))).toContain('label-2');
-      expect((await new Operator(on).types('show', owner.id)).out).toContain('resurrect --batch-of=order-1');
+      expect((await new Operator(on).types('show', owner.id)).out).toContain('retry --batch-of=order-1');
     });
   });
 

@@ -38,6 +38,8 @@ export interface Change {
   readonly defaultStates?: readonly JobState[];
   /** Replaces `defaultStates` with `--subject`. */
   readonly subjectStates?: readonly JobState[];
+  /** Validates the command's own options, and returns the change that they select. @default this one */
+  readonly variantFor?: (invocation: Invocation) => Change;
   /** Follows the job count in the line that is printed before confirmation, such as `would be retried`. */
   readonly previewText: string;
   /** Changes one job, and returns a key of `resultTexts`. */
@@ -97,9 +99,10 @@ export async function changeByIds(
   const results = [];
   for (const [id, job] of change.requeues ? await inKeyOrder(jobs, found) : found) {
     const context = { actor: terminal.actor, values };
-    const { result, dependents } = await countingDependents(jobs, id, async () =>
+    const { result, requeued } = await countingRequeued(jobs, async () =>
       job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context),
     );
+    const dependents = requeued - Number(change.requeues === true && isSuccess(change, result));
     const valueText = job !== null && isSuccess(change, result) ? change.valueText?.(job) : undefined;
     results.push({ id, scope: job?.scope ?? null, answer: result, valueText });
     if (!isJson) {
@@ -148,15 +151,15 @@ async function inKeyOrder({ admin }: Jobs, found: ReadonlyMap<string, JobSnapsho
   return [...found].sort(([, a], [, b]) => rankOf(b) - rankOf(a));
 }
 
-/** Counts the dependent jobs that are requeued by their events, because a change's result describes only the job `id`. */
-async function countingDependents({ events }: Jobs, id: string, change: () => Promise<string>) {
-  let dependents = 0;
+/** Counts the requeued jobs by their events, because a change's result leaves out the dependent ones. */
+async function countingRequeued<Result>({ events }: Jobs, change: () => Promise<Result>) {
+  let requeued = 0;
   const unsubscribe = events.subscribe(event => {
-    if ((event.event === 'job_retried' || event.event === 'job_resurrected') && event.id !== id) dependents++;
+    if (event.event === 'job_retried' || event.event === 'job_resurrected') requeued++;
   });
   const result = await change().finally(unsubscribe);
 
-  return { result, dependents };
+  return { result, requeued };
 }
 
 function isSuccess({ resultTexts }: Pick<Change, 'resultTexts'>, result: string): boolean {
@@ -219,15 +222,19 @@ async function changeMatching(
     explainExactNames(values, stderr);
   }
 
-  const { result, isStopped } =
+  const { result: run, requeued } = await countingRequeued(invocation.jobs, async () =>
     preview === 0
       ? { result: { matched: skipped, affected: 0 }, isStopped: false }
-      : await changeUpTo(invocation, change, filter, { limit, interrupted });
+      : changeUpTo(invocation, change, filter, { limit, interrupted }),
+  );
+  const { result, isStopped } = run;
+  const dependents = requeued - (change.requeues ? result.affected : 0);
   if (isJson) {
-    stdout.json({ ...result, ...(isStopped && { isStopped }) });
+    stdout.json({ ...result, ...(dependents > 0 && { dependents }), ...(isStopped && { isStopped }) });
   } else if (preview > 0) {
+    const others = dependents > 0 ? `, and ${formatCount(dependents, 'dependent job')} requeued` : '';
     stdout.line(
-      `${formatCount(result.affected, 'job')} ${change.doneText}.${isStopped ? ' Stopped by Ctrl+C: the remaining jobs are unchanged.' : ''}`,
+      `${formatCount(result.affected, 'job')} ${change.doneText}${others}.${isStopped ? ' Stopped by Ctrl+C: the remaining jobs are unchanged.' : ''}`,
     );
   }
 
@@ -362,8 +369,8 @@ async function previewOf(
 }
 
 /** Creates a command that takes ids or the filters of `list`, so it can act on exactly what `list` shows. */
-export function commandFor(change: Change): Command {
-  const { name, summary, options, examples } = change;
+export function commandFor(base: Change): Command {
+  const { name, summary, options, examples } = base;
 
   return {
     name,
@@ -376,20 +383,17 @@ export function commandFor(change: Change): Command {
       const isFiltered = Object.keys({ ...filterOptions, ...groupOption }).some(
         option => invocation.values.has(option) && option !== 'scope',
       );
-      if (invocation.values.has('redo') && invocation.args.length !== 1) {
-        throw usageError('--redo requires exactly one job ID, for example: resurrect order-77 --redo labels');
+      const ids = invocation.args.length;
+      if (ids > 0 && isFiltered) {
+        throw usageError('Specify job IDs or filters, not both.');
       }
-      if (invocation.args.length > 0) {
-        if (isFiltered) {
-          throw usageError('Specify job IDs or filters, not both.');
-        }
-        return changeByIds(invocation, change, () => confirm(invocation, impactOf(change, invocation.args.length > 1)));
-      }
-      if (!isFiltered && !invocation.values.has('scope')) {
+      if (ids === 0 && !isFiltered && !invocation.values.has('scope')) {
         throw usageError(`Specify job IDs or the filters of \`list\`, for example: ${examples.at(-1)}`);
       }
 
-      return changeMatching(invocation, change, () => confirm(invocation, impactOf(change, true)));
+      const change = base.variantFor?.(invocation) ?? base;
+      const askConfirmation = () => confirm(invocation, impactOf(change, ids !== 1));
+      return (ids > 0 ? changeByIds : changeMatching)(invocation, change, askConfirmation);
     },
   };
 }
@@ -400,7 +404,10 @@ export const reschedule: Command = {
   args: 'ID…',
   summary: 'Changes when queued or awaiting jobs are due.',
   options: {
-    at: { value: 'TIME', summary: 'The new time: 2h (from now), 13:40 (the next one) or 2026-12-24T09:00.' },
+    at: {
+      value: 'TIME',
+      summary: 'The new time: 2h (from now), 9am (the next one), "tomorrow 13:40" or 2026-12-24T09:00.',
+    },
     scope: filterOptions.scope!,
   },
   examples: ['reschedule order-77:reminder --at 2h', 'reschedule order-77:reminder --at 2026-12-24T09:00'],

@@ -12,6 +12,7 @@ import {
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import type { Change } from './change-jobs.ts';
+import type { Invocation } from './command.ts';
 import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from './failure-group.ts';
 
 const notFound = { not_found: 'was not found' };
@@ -21,9 +22,9 @@ const requeueResults = {
   not_finished: "hasn't finished: cancel it first, or wait until it finishes",
   succeeded: 'has already succeeded',
   parents_not_succeeded: "depends on jobs that haven't succeeded: retry those first",
+  no_starts_left: 'has no attempts left: use `--attempts new`',
   duplicate: 'is a duplicate: another job has its dedupe key, so cancel one of them',
-  compensated:
-    'has had its onCancel job: use `run-again --force`, or `resurrect --redo` for every step that was undone',
+  compensated: 'has had its onCancel job: use `run-again --force`, or `retry --redo` for every step that was undone',
   ...notFound,
 };
 const childrenOption: Options = {
@@ -34,42 +35,24 @@ function withChildren(values: OptionValues) {
   return values.has('alone') ? { children: false } : {};
 }
 
+/** Like the dashboard's Retry: with new attempts, unless the operator asks for the remaining ones. */
 const retry: Change = {
   name: 'retry',
-  summary: 'Retries jobs with their remaining attempts.',
-  options: { ...groupOption, ...childrenOption },
-  examples: ['retry order-77:charge', 'retry --state interrupted --queue billing'],
-  states: deadLetterStates,
-  defaultStates: ['failed'],
-  requeues: true,
-  previewText: 'would be retried with their remaining attempts',
-  changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }).catch(asCompensated),
-  resultTexts: {
-    ...requeueResults,
-    no_starts_left: 'has no attempts left: use `resurrect` to retry it with new attempts',
-  },
-  changeMany: (jobs, filter, options, values) =>
-    jobs.deadLetters.retry(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
-  doneText: 'queued',
-  skippedText: 'skipped, no attempts left: use `resurrect` to retry with new attempts',
-};
-
-const resurrect: Change = {
-  name: 'resurrect',
-  summary: 'Retries jobs with new attempts, as many as they originally had.',
+  summary: 'Retries jobs with new attempts, and requeues the dependent jobs that were cancelled as a result.',
   options: {
     ...groupOption,
     ...childrenOption,
+    attempts: {
+      value: 'WHICH',
+      summary: '`new` (the default), or only the `remaining` ones. Required with --yes and a filter.',
+    },
     redo: { value: 'STEP', isList: true, summary: 'Forgets this step, so that it runs again. Requires one job ID.' },
   },
-  examples: [
-    'resurrect order-77:charge',
-    'resurrect order-77 --redo labels',
-    'resurrect --state failed --name card.charge --since 1d',
-  ],
+  examples: ['retry order-77:charge', 'retry order-77 --redo labels', 'retry --name card.charge --since yesterday'],
   states: deadLetterStates,
   defaultStates: ['failed'],
   requeues: true,
+  variantFor: retryFor,
   previewText: 'would be retried with new attempts',
   changeOne: (jobs, id, { actor, values }) => {
     const redo = values.list('redo');
@@ -84,6 +67,38 @@ const resurrect: Change = {
     jobs.deadLetters.resurrect(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
   doneText: 'queued',
 };
+
+const retryWithRemaining: Change = {
+  ...retry,
+  previewText: 'would be retried with their remaining attempts',
+  changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }).catch(asCompensated),
+  changeMany: (jobs, filter, options, values) =>
+    jobs.deadLetters.retry(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
+  skippedText: 'skipped, no attempts left: use `--attempts new`',
+};
+
+/** @throws CliError */
+function retryFor({ args, values }: Invocation): Change {
+  if (values.has('redo') && args.length !== 1) {
+    throw usageError('--redo requires exactly one job ID, for example: retry order-77 --redo labels');
+  }
+  // Nobody reads a script's preview, and one that runs regularly would retry the same jobs beyond any `maxAttempts`.
+  if (args.length === 0 && values.has('yes') && !values.has('attempts')) {
+    throw usageError(
+      'Nothing was changed. With --yes and a filter, add `--attempts new`, or `--attempts remaining` to skip the jobs that have none left.',
+    );
+  }
+
+  const attempts = values.text('attempts')?.trim().toLowerCase() ?? 'new';
+  if (attempts !== 'new' && attempts !== 'remaining') {
+    throw usageError(`Invalid --attempts "${values.text('attempts')}". Use one of: new, remaining.`);
+  }
+  if (attempts === 'remaining' && values.has('redo')) {
+    throw usageError('Steps can be redone only with new attempts.');
+  }
+
+  return attempts === 'new' ? retry : retryWithRemaining;
+}
 
 const cancellableStates = jobStates.filter(state => state !== 'succeeded');
 
@@ -202,7 +217,7 @@ function actorOf({ actor }: BulkOptions) {
   return actor === undefined ? {} : { actor };
 }
 
-export const changes: readonly Change[] = [retry, resurrect, cancel, markSucceeded, purge, runNow];
+export const changes: readonly Change[] = [retry, cancel, markSucceeded, purge, runNow];
 
 const pageSize = 200;
 

@@ -50,11 +50,11 @@ function resultText({ scope, recurringId }: JobSnapshot, { answer, copy, holder 
     case 'key_held':
       return `has the same unique or dedupe key as ${holder.id} (${holder.state}): wait until that has finished`;
     case 'not_succeeded':
-      return "didn't succeed: use `resurrect`. --force makes a copy, but then both can run";
+      return "didn't succeed: use `retry`. --force makes a copy, but then both can run";
     case 'parents_not_succeeded':
       return "depends on jobs that haven't succeeded: retry those first";
     case 'interrupted':
-      return 'was interrupted: use `resurrect` or `mark-succeeded`';
+      return 'was interrupted: use `retry` or `mark-succeeded`';
     case 'recurring':
       return `belongs to a recurring job: use \`recurring run ${shellQuote(recurringId!)} --scope ${shellQuote(scope)}\``;
     case 'not_finished':

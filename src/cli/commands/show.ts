@@ -295,7 +295,7 @@ const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['call `jobs.limits.set()`', 'use `limits set`'],
   ['`jobs.limits.set()`', '`limits set`'],
   ['call `runNow()`', 'use `run-now`'],
-  ['call `resurrect()`', 'use `resurrect`'],
+  ['call `resurrect()`', 'use `retry`'],
   ['call `markSucceeded()`', 'use `mark-succeeded`'],
   ['call `retry()`', 'use `retry`'],
   ['call `signal()`', 'use `signal`'],
@@ -303,7 +303,7 @@ const commandFor: ReadonlyArray<readonly [call: string, command: string]> = [
   ['`runNow()`', '`run-now`'],
   ['`markSucceeded()`', '`mark-succeeded`'],
   ['`retry()`', '`retry`'],
-  ['`resurrect()`', '`resurrect`'],
+  ['`resurrect()`', '`retry`'],
   ['`purge()`', '`purge`'],
 ];
 

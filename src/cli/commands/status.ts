@@ -133,7 +133,7 @@ function findingsOf(problem: Problem, now: number): Finding[] {
       const detail = `since ${formatTime(since, now)}, ${formatCount(waiting.count, 'job', waiting.isMore)} waiting`;
       return [
         [`An interrupted job blocks the ordered key ${shellQuote(key)}`, detail, `→ show ${job}`],
-        ['', 'to retry it', `→ resurrect ${job}`],
+        ['', 'to retry it', `→ retry ${job}`],
         ['', 'to skip it', `→ cancel ${job}`],
       ];
     }

@@ -52,7 +52,7 @@ export function printSteps(
   }
   const caught = steps.findLast(({ state }) => state === 'failed');
   if (caught && owner.state === 'failed') {
-    stdout.line(`To redo the step, run: resurrect --redo=${shellQuote(redactor.name(caught.name))} ${jobArgs(owner)}`);
+    stdout.line(`To redo the step, run: retry --redo=${shellQuote(redactor.name(caught.name))} ${jobArgs(owner)}`);
     stdout.line(compensationWarning);
   }
   const signal = steps.findLast(({ kind, status }) => kind === 'signal' && status === 'open');
@@ -60,7 +60,7 @@ export function printSteps(
     stdout.line(`To send the signal, run: signal ${jobArgs(owner, redactor.name(signal.name))} [JSON]`);
   }
   if (failedBatchOf(owner, steps) !== undefined) {
-    stdout.line(`Before you resurrect this job, retry its failed members: resurrect ${batchArgs(owner)}`);
+    stdout.line(`Before you retry this job, retry its failed members: retry ${batchArgs(owner)}`);
   }
   if (steps.some(({ kind }) => kind === 'batch')) {
     stdout.line(styled('dim', `To list the batch members, run: list ${batchArgs(owner)}`));

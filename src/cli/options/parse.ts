@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { parseTime } from '../../core/input/parse-time.ts';
 import { usageError } from '../cli-error.ts';
 import type { Command } from '../commands/command.ts';
 import { commonOptions, OptionValues, type Option, type Options } from './option.ts';
@@ -30,10 +31,12 @@ export function parse(argv: readonly string[], commands: readonly Command[]): Pa
   const accepted = command === null ? commonOptions : { ...commonOptions, ...command.options };
 
   const values = new Map<string, string[]>();
-  for (const token of tokens) {
+  for (const [index, token] of tokens.entries()) {
     if (token.kind === 'option') {
       const { name, rawName, value, inlineValue } = token;
       checkOption({ name, rawName, value, isInline: inlineValue === true }, accepted, command);
+      const next = tokens[index + 1];
+      if (accepted[name]!.value === 'TIME' && next?.kind === 'positional') rejectSplitTime(name, value!, next.value);
       values.set(name, [...(values.get(name) ?? []), value ?? '']);
     }
   }
@@ -44,6 +47,14 @@ export function parse(argv: readonly string[], commands: readonly Command[]): Pa
     values: new OptionValues(values),
     warnings: [...values].flatMap(([name, given]) => repetitionWarnings(name, accepted[name]!, given)),
   };
+}
+
+/** Without quotes, `--at tomorrow 9am` would mean midnight, and `9am` would be taken for a job ID. */
+function rejectSplitTime(name: string, value: string, next: string): void {
+  const whole = `${value} ${next}`;
+  if (next === 'at' || 'at' in parseTime(whole, { now: 0, role: 'before', timeZone: 'UTC' })) {
+    throw usageError(`Put a time with spaces in quotes: --${name} "${whole}${next === 'at' ? ' …' : ''}"`);
+  }
 }
 
 /** A repeated option is no error, because a script may override a default that way. */
@@ -67,6 +78,10 @@ function commandOf(args: readonly string[], commands: readonly Command[]): Comma
   const found = named(`${first} ${second}`) ?? named(first);
   if (found !== undefined) {
     return found;
+  }
+
+  if (first === 'resurrect') {
+    throw usageError('`resurrect` was removed. Use `retry --attempts new`, which takes the same options.');
   }
 
   const names = commands.map(({ name }) => name);
