@@ -21,9 +21,10 @@ test('any JSON text is masked, indented and restored without changing a token', 
     expect(JSON.parse(indented(spaced))).toEqual(JSON.parse(spaced));
 
     for (const redact of ['none', 'secrets', 'all', (path: string) => path !== ''] as const) {
-      const { text, hidden } = redacted(spaced, redact, job);
-      expect(restored(text, hidden)).toBe(spaced);
-      expect(compacted(restored(indented(text), hidden))).toBe(compact);
+      const mask = (json: string) => redacted(json, redact, job);
+      const { text } = mask(spaced);
+      expect(restored(text, spaced, mask)).toBe(spaced);
+      expect(compacted(restored(indented(text), spaced, mask))).toBe(compact);
     }
 
     const { text } = redacted(`{"token":${spaced.trim()},"open":${spaced}}`, 'secrets', job);

@@ -1,30 +1,33 @@
+import { inspect } from 'node:util';
 import { describe, expect, test } from '@jest/globals';
 import type { JobDetails } from '../../src/index.ts';
-import { isSecretKey, redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
+import { isSecretKey } from '../../src/admin/operator/redaction/labels.ts';
+import type { RedactOptions } from '../../src/admin/operator/redaction/options.ts';
+import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
 import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 
 const job = { id: 'order-1' } as JobDetails;
 const text =
   '{"id":9007199254740993,"card":{"number":"4111 1111","cvv":123},"lines":[{"api_key":"k-12345"}],"note":"x"}';
+const masked = (text: string, hidden?: Iterable<string>) => withoutSecrets(text, { redact: 'secrets' }, hidden);
+
+function saved(edited: string, original: string, redact: RedactOptions['redact'] = 'secrets'): string {
+  return restored(edited, original, json => redacted(json, redact, job));
+}
 
 describe('secrets', () => {
-  test.each([
-    'password',
-    'dbPassword',
-    'API_KEY',
-    'apiKey',
-    'accessToken',
-    'cardNumber',
-    'CVV',
-    'x-authorization',
-    'cookies',
-  ])('%s is a secret', key => expect(isSecretKey(key)).toBe(true));
+  test.each(
+    `password dbPassword PGPASSWORD API_KEY apiKey accessToken cardNumber CVV x-authorization cookies privateKey
+     private_key accessKey pwd pass auth jwt sessionId JSESSIONID otp pin signature accesstoken creditcard secretkey`.split(
+      /\s+/,
+    ),
+  )('%s is a secret', key => expect(isSecretKey(key)).toBe(true));
 
-  test.each(['discard', 'cardinal', 'key', 'tokenizer', 'secretary', 'monkey', 'keyApi', 'passenger', ''])(
-    '%s is not a secret',
-    key => expect(isSecretKey(key)).toBe(false),
-  );
+  test.each(
+    `discard discarded cardinal key tokenizer secretary monkey keyApi passenger author shipping compass spinner design
+     idempotencyKey tokenCount max_tokens cardType TokenExpiredError`.split(/\s+/),
+  )('%s is not a secret', key => expect(isSecretKey(key)).toBe(false));
 
   test('are each replaced by their path, and everything else is shown as stored', () => {
     expect(redacted(text, 'secrets', job).text).toBe(
@@ -42,20 +45,58 @@ describe('secrets', () => {
     expect(seen).toEqual(['/a/0', '/a/1', '/a', '']);
   });
 
+  test('stay hidden when a function chooses other values', () => {
+    expect(redacted('{"token":"a","to":"b","id":1}', path => path === '/to', job).text).toBe(
+      '{"token":"‹hidden /token›","to":"‹hidden /to›","id":1}',
+    );
+  });
+
+  test.each([
+    ['["Authorization","Token abc","Accept","*/*"]', '["Authorization","‹hidden /1›","Accept","*/*"]'],
+    ['{"value":"abc","name":"X-Auth"}', '{"value":"‹hidden /value›","name":"X-Auth"}'],
+  ])('that a neighbor names are hidden, and renaming it does not reveal them: %s', (stored, shown) => {
+    expect(redacted(stored, 'secrets', job).text).toBe(shown);
+    expect(() => saved(shown.replace('Auth', 'Note'), stored)).toThrow('would reveal');
+  });
+
+  test.each([
+    'TokenExpiredError: jwt expired',
+    'invalid card: expired',
+    'GET http://auth:8080/users?page=2 answered 503',
+    'Bearer token is missing',
+    '{"field":"password","message":"too short","methods":["card","cash"],"tokenCount":12}',
+    '    at login (/app/auth/token.ts:12:3)',
+  ])('are not suspected in %j', error => {
+    expect(masked(error)).toBe(error);
+    expect(redacted(JSON.stringify({ error }), 'secrets', job).hidden.size).toBe(0);
+  });
+
+  test.each(['a', 'A', 'token=', 'token="', 'pin:[', ';pwd=two words', 'cookie:', "['token',", '\\', ' ', 'bearer '])(
+    'are found in a megabyte of %j',
+    piece => {
+      const long = `token=x ${piece.repeat(1_000_000 / piece.length)}\n\nBearer hunter2`;
+
+      expect(masked(long)).not.toContain('hunter2');
+      expect(redacted(JSON.stringify([long]), 'secrets', job).text).toBe('["‹hidden /0›"]');
+    },
+  );
+
   test('are restored when the rest was edited', () => {
     for (const redact of ['secrets', 'all', 'none'] as const) {
-      const { text: shown, hidden } = redacted(text, redact, job);
-      expect(restored(shown, hidden)).toBe(text);
-      expect(restored(shown.replace('"x"', '"y"'), hidden)).toBe(redact === 'all' ? text : text.replace('"x"', '"y"'));
+      const { text: shown } = redacted(text, redact, job);
+      expect(saved(shown, text, redact)).toBe(text);
+      expect(saved(shown.replace('"x"', '"y"'), text, redact)).toBe(
+        redact === 'all' ? text : text.replace('"x"', '"y"'),
+      );
     }
   });
 
   test('under duplicate keys stay distinct', () => {
     const twice = '{"token":"one","token":"two"}';
-    const { text: shown, hidden } = redacted(twice, 'secrets', job);
+    const { text: shown } = redacted(twice, 'secrets', job);
 
     expect(shown).not.toMatch(/one|two/);
-    expect(restored(shown, hidden)).toBe(twice);
+    expect(saved(shown, twice)).toBe(twice);
   });
 
   test('under 50,000 duplicate keys stay distinct', () => {
@@ -63,7 +104,7 @@ describe('secrets', () => {
     const { text: shown, hidden } = redacted(many, 'secrets', job);
 
     expect(hidden.size).toBe(50_000);
-    expect(restored(shown, hidden)).toBe(many);
+    expect(saved(shown, many)).toBe(many);
   });
 
   test.each([
@@ -71,10 +112,10 @@ describe('secrets', () => {
     ['secrets under a very long key', `{"${'k'.repeat(100_000)}":[${'{"token":1},'.repeat(100)}0]}`, 'secrets'],
     ['5,000 levels for a function to examine', '['.repeat(5000) + ']'.repeat(5000), () => false],
   ] as const)('a payload with %s is hidden entirely', (_, payload, redact) => {
-    const { text: shown, hidden } = redacted(payload, redact, job);
+    const { text: shown } = redacted(payload, redact, job);
 
     expect(shown.slice(0, 100)).toBe('"‹hidden payload›"');
-    expect(restored(shown, hidden)).toBe(payload);
+    expect(saved(shown, payload, redact)).toBe(payload);
   });
 
   test.each([
@@ -83,15 +124,15 @@ describe('secrets', () => {
     '{"‹hidden /card›":1}',
     '["‹hidden /card›"]',
   ])('can’t be moved to where they would be shown: %s', edited => {
-    expect(() => restored(edited, redacted(text, 'secrets', job).hidden)).toThrow('can’t be moved');
+    expect(() => saved(edited, text)).toThrow('can’t be moved');
   });
 
   test('are hidden in other texts, too', () => {
     const hidden = redacted(text, 'secrets', job).hidden.values();
-    const error = 'Error: card 4111 1111 declined, password="hunter2", Authorization: Bearer abc.def, status: 402';
+    const error = 'Error: card 4111 1111 declined, password="hunter2", Authorization: Bearer abc.def\nstatus: 402';
 
     expect(withoutSecrets(error, { redact: 'secrets' }, hidden)).toBe(
-      'Error: card ‹hidden› declined, password=‹hidden›, Authorization: ‹hidden›, status: 402',
+      'Error: card ‹hidden› declined, password=‹hidden›, Authorization: ‹hidden›\nstatus: 402',
     );
     expect(withoutSecrets(error, { redact: 'none' }, hidden)).toBe(error);
   });
@@ -115,14 +156,14 @@ describe('secrets', () => {
 });
 
 describe('with random input', () => {
-  const secretKeys = ['password', 'apiKey', 'API_KEY', 'x-auth-token', 'cardToken', 'cookies'];
+  const secretKeys = ['password', 'apiKey', 'API_KEY', 'x-auth-token', 'cardToken', 'pwd'];
   const otherKeys = ['id', 'url', 'message', 'Error', 'tokenizer', 'monkey'];
 
   /** A JSON text, and the same text with `placeholder` for the outermost values of secret keys. */
   function randomJson(random: Random, depth: number): { readonly json: string; readonly expected: string } {
     const kind = random.integer(0, depth === 0 ? 0 : 3);
     if (kind === 0) {
-      const json = random.oneOf(['null', '-1.50E+2', '9007199254740993', '"token"', '"\\\\"', '"\\",\\"token\\":{["']);
+      const json = random.oneOf(['null', '-1.50E+2', '9007199254740993', '"pin"', '"\\\\"', '"\\",\\"id\\":{["']);
       return { json, expected: json };
     }
 
@@ -143,23 +184,60 @@ describe('with random input', () => {
   test('a payload loses the values of its secret keys and nothing else', () => {
     return forSeeds(300, random => {
       const { json, expected } = randomJson(random, 4);
-      const { text: masked, hidden } = redacted(json, 'secrets', job);
+      const { text: shown } = redacted(json, 'secrets', job);
 
-      expect(masked.replace(/"‹hidden [^›]*›\d*"/g, 'placeholder')).toBe(expected);
-      expect(restored(masked, hidden)).toBe(json);
+      expect(shown.replace(/"‹hidden [^›]*›\d*"/g, 'placeholder')).toBe(expected);
+      expect(saved(shown, json)).toBe(json);
+    });
+  });
+
+  const carriers: ReadonlyArray<(secret: string) => unknown> = [
+    secret => ({ privateKey: secret }),
+    secret => ['Authorization', `Token ${secret}`],
+    secret => ({ name: 'X-Api-Key', value: secret }),
+    secret => `https://example.org/reset?user=1&token=${secret}&lang=en`,
+    secret => `postgres://app:${secret}@db/shop`,
+    secret => `Server=db;Password=${secret};Encrypt=true`,
+    secret => `Invalid API key: ${secret}`,
+    secret => `sent Bearer ${secret} twice`,
+  ];
+  const headers: ReadonlyArray<(secret: string) => string> = [
+    secret => `Authorization: Token ${secret}`,
+    secret => `authorization: Digest username="ann", response="${secret}"`,
+    secret => `Cookie: theme=dark; id=${secret}`,
+    secret => `Server=db;Pwd=two ${secret};`,
+    secret => `https://example.org/?password=a,${secret}`,
+  ];
+
+  test('a planted secret survives in neither a payload nor a text, and an edit restores it', () => {
+    return forSeeds(500, random => {
+      const secret = random.array(8, 20, () => random.oneOf([...'QXZJ'])).join('');
+      const carrier = random.oneOf([...carriers, ...headers]);
+      const wrappers = random.array(0, 3, () =>
+        random.oneOf<(value: unknown) => unknown>([value => [1, value], body => ({ body }), JSON.stringify]),
+      );
+      const value = wrappers.reduce((inner, wrap) => wrap(inner), carrier(secret));
+      const stored = JSON.stringify({ value, amount: 1 });
+      const { text: shown, hidden } = redacted(stored, random.oneOf(['secrets', () => false] as const), job);
+
+      expect([shown, masked(stored), masked(inspect(value, { depth: 9 }))].join('\n')).not.toMatch(/[QXZJ]{2}/);
+      expect(saved(shown.replace('"amount":1', '"amount":2'), stored)).toBe(JSON.stringify({ value, amount: 2 }));
+      if (carriers.includes(carrier) && !wrappers.includes(JSON.stringify)) {
+        expect(masked(`login with ${secret} failed`, hidden.values())).toBe('login with ‹hidden› failed');
+      }
     });
   });
 
   test('an error message loses the values after its secret keys and nothing else', () => {
-    const values = ['hunter2', 'a=b:c', 'Bearer abc.def', '"two words"', "'two words'", '"a\\"b"', '"a\\\\"'];
+    const values = ['hunter2', 'a=b:c', 'Basic abc.def', '"two words"', "'two words'", '"a\\"b"', '"a\\\\"'];
 
     return forSeeds(300, random => {
       const pairs = random.array(1, 4, () => {
         const key = random.oneOf([...secretKeys, ...otherKeys]);
-        const context = random.oneOf(['', 'Error: ', 'url=https://example.org/?', '"body":"']);
+        const context = random.oneOf(['', 'Error: ', 'url=https://example.org/', '"body":"']);
         const prefix = context + random.oneOf([`${key}=`, `${key}: `, `"${key}":`, `'${key}' = `]);
         const value = random.oneOf(values);
-        const suffix = random.oneOf([', ', '&', ';', '\n', ' ']);
+        const suffix = random.oneOf([', ', '& ', ';\n', '\n', ' ']);
         return [prefix + value + suffix, prefix + (secretKeys.includes(key) ? '‹hidden›' : value) + suffix];
       });
       const [message, expected] = [0, 1].map(index => pairs.map(pair => pair[index]).join(''));

@@ -3,7 +3,6 @@ import { withField } from '../../src/core/job/submission.ts';
 import { shortened } from '../../src/core/basics/text.ts';
 import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
 import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
-import { redactedResult } from '../../src/admin/operator/redaction/values.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { sendMail, useJobs } from '../support/builders.ts';
@@ -88,21 +87,12 @@ describe('in a text', () => {
 
 describe('in a payload', () => {
   const json = '{"url":"postgres://app:hunter2@db/shop"}';
-  const { text, hidden } = payloadOf(json);
 
-  test('the rest of the URL can be read and edited', () => {
-    expect(text).toBe('{"url":"postgres://app:‹hidden password /url›@db/shop"}');
-    expect(restored(text.replace('@db', '@replica'), hidden)).toBe(json.replace('@db', '@replica'));
-  });
-
-  test.each([
-    '{"url":"‹hidden password /url›"}',
-    '{"url":"postgres://‹hidden password /url›@db"}',
-    '{"url":"postgres://app:‹hidden password /url›@db/‹hidden password /url›"}',
-    '{"url":"postgres://app:‹hidden password /uri›@db"}',
-    '{"note":"postgres://app:‹hidden password /url›@db"}',
-  ])('the edit %s is refused', edited => {
-    expect(() => restored(edited, hidden)).toThrow('enter a new value');
+  test('the whole URL is hidden, so that an edit cannot send its password to another host', () => {
+    expect(payloadOf(json).text).toBe('{"url":"‹hidden /url›"}');
+    expect(() => restored('{"url":"postgres://app:‹hidden password /url›@db"}', json, payloadOf)).toThrow(
+      'enter a new value',
+    );
   });
 
   test.each([
@@ -110,20 +100,8 @@ describe('in a payload', () => {
     'sqlserver://db:1433;user=app;Password=QX@ZJ;ssl=true',
     'postgres://app:QX@db/shop?sslpassword=ZJ&ssl=true',
     'mysql://db?pwd=QXZJ&ssl=true',
-  ])('the password parameter of %s is masked, and survives an edit', url => {
-    const stored = JSON.stringify({ url });
-    const { text, hidden } = payloadOf(stored);
-
-    expect(text + masked(url)).not.toMatch(/[QXZJ]/);
-    expect(restored(text.replace('true', 'false'), hidden)).toBe(stored.replace('true', 'false'));
-    expect(() => restored(text.replace(/\w+=‹/, 'note=‹'), hidden)).toThrow('enter a new value');
-    expect(() => restored(text.replaceAll('/url', '/uri'), hidden)).toThrow('enter a new value');
-  });
-
-  test("a result shows one mask for a URL's password that follows a label", () => {
-    const job = { result: '{"url":"mysql://db?password=QXZJ&ssl=true"}' } as JobDetails;
-
-    expect(redactedResult(job, payloadOf('{}'), 'secrets')).toBe('{"url":"mysql://db?password=‹hidden›&ssl=true"}');
+  ])('the password parameter of %s is masked', url => {
+    expect(payloadOf(JSON.stringify({ url })).text + masked(url)).not.toMatch(/[QXZJ]/);
   });
 
   test('an object with a password in a key is hidden whole', () => {
@@ -140,7 +118,7 @@ describe('in a payload', () => {
 
       expect(JSON.stringify(JSON.parse(payload.text))).not.toContain('Q');
       expect(masked(JSON.stringify(stored))).not.toContain('Q');
-      expect(restored(payload.text, payload.hidden)).toBe(stored);
+      expect(restored(payload.text, stored, payloadOf)).toBe(stored);
     });
   });
 });
@@ -165,7 +143,7 @@ describe('of a job', () => {
       outputs.push((await new Operator(on).types(...command.split(' '))).out);
     }
 
-    expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('app:‹hidden'))).toEqual([]);
+    expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('‹hidden'))).toEqual([]);
   });
 
   test("the password is masked in a job's other fields, and in its audit entries", async () => {
@@ -184,7 +162,7 @@ describe('of a job', () => {
       outputs.push((await visitor.get(Object.fromEntries(new URLSearchParams(query)))).text);
     }
 
-    expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('app:‹hidden'))).toEqual([]);
+    expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('‹hidden'))).toEqual([]);
   });
 
   test('a script still reads the subject, keys and metadata as stored', async () => {
@@ -194,13 +172,12 @@ describe('of a job', () => {
     expect(JSON.parse((await new Operator(on).types('list', '--json')).out)).toMatchObject({ jobs: [fields] });
   });
 
-  test('a search finds the host, but not the password', async () => {
+  test('a search does not find the password', async () => {
     await failJob(on, sync.create({ url }, { id: 'a', subject: url, metadata: { url } }), { error: `Error: ${url}` });
 
     for (const text of ['QXZJ', 'app:Q', 'J@db', url, `url=${url}`, '"url": "postgres://app:Q']) {
       expect([text, idsIn(await visitor.get({ page: 'jobs', text }))]).toEqual([text, []]);
     }
     expect(textOf((await visitor.get({ page: 'jobs', text: 'url' })).text)).not.toContain('QXZJ');
-    expect(idsIn(await visitor.get({ page: 'jobs', text: '@db/shop' }))).toEqual(['a']);
   });
 });

@@ -90,7 +90,7 @@ function editedSubmission({ options }: Context, text: string, job: JobDetails): 
   const stored = job.repairedPayload ?? job.payload;
   const edited = normalizeLineEndings(text);
   checkJson(edited);
-  const unredacted = restored(edited, redacted(stored, options.redact, job).hidden);
+  const unredacted = restored(edited, stored, json => redacted(json, options.redact, job));
   // The edit page indents a compact payload, so compact it again.
   const payload = stored === compacted(stored) ? compacted(unredacted) : unredacted;
   if (normalizeLineEndings(payload) === normalizeLineEndings(stored)) {

@@ -1,24 +1,17 @@
 import { escapeInvisible } from '../../../core/input/invisible-characters.ts';
 import type { JobDetails } from '../../../index.ts';
 import { valuesIn, type JsonValue } from './json-text.ts';
+import { isSecretKey, labelledValues, namesNextElement } from './labels.ts';
 import { mask, minSecretLength, quotedValues, withMasks, type Span } from './quoted-values.ts';
-import { urlPasswordEnds, urlPasswords, urlPasswordsInLiteral } from './url-passwords.ts';
-import type { Redact, RedactOptions } from './options.ts';
+import { urlPasswordEnds, urlPasswords } from './url-passwords.ts';
+import type { RedactOptions } from './options.ts';
 
-/** The value of a key that contains one of these words is redacted. */
-const secretWords: ReadonlySet<string> = new Set(
-  [
-    ['password', 'passwd', 'passphrase', 'secret', 'token', 'authorization', 'cookie', 'apikey', 'credential'],
-    ['card', 'cvv', 'cvc', 'iban', 'ssn'],
-  ]
-    .flat()
-    .flatMap(word => [word, `${word}s`]),
-);
+export { isSecretKey };
 
 /** A payload with each secret replaced by a placeholder that names its path, so it can be edited and then restored. */
 export interface Redacted {
   readonly text: string;
-  /** The stored JSON of each hidden value or URL password, by placeholder. */
+  /** The stored JSON of each hidden value, by placeholder. */
   readonly hidden: ReadonlyMap<string, string>;
 }
 
@@ -27,11 +20,10 @@ export function redacted(text: string, redact: RedactOptions['redact'], job: Job
   const parts: string[] = [];
   const repeats = new Map<string, number>();
   let offset = 0;
-  for (const { path, start, end, isInUrl } of hiddenValues(text, redact, job)) {
-    const stored = text.slice(start, end);
-    const placeholder = placeholderFor(isInUrl ? passwordName(path) : path, repeats);
-    hidden.set(placeholder, isInUrl ? `"${stored}"` : stored);
-    parts.push(text.slice(offset, start), isInUrl ? escaped(placeholder) : JSON.stringify(placeholder));
+  for (const { path, start, end } of hiddenValues(text, redact, job)) {
+    const placeholder = placeholderFor(path, repeats);
+    hidden.set(placeholder, text.slice(start, end));
+    parts.push(text.slice(offset, start), JSON.stringify(placeholder));
     offset = end;
   }
   parts.push(text.slice(offset));
@@ -56,13 +48,13 @@ export function withoutSecrets(text: string, options: RedactOptions, hidden?: It
 export function createRedactor(
   { redact }: RedactOptions,
   hidden?: Iterable<string>,
-  isVisible: (rest: string) => boolean = () => false,
+  isVisible?: (rest: string) => boolean,
 ): (text: string) => string {
   if (redact === 'none') {
     return text => text;
   }
 
-  const values = [...new Set([...(hidden ?? [])].flatMap(scalarsOf).map(withoutColors))].filter(Boolean);
+  const values = [...new Set([...(hidden ?? [])].flatMap(spellingsOf).map(withoutColors))].filter(Boolean);
   if (values.length > maxValues) {
     return () => mask;
   }
@@ -73,7 +65,7 @@ export function createRedactor(
     // All rules read the same text, because one rule's mask could cover the key or the `@` that another looks for.
     const spans = [
       ...quotedValues(text, values),
-      ...assignedValues(text, isVisible),
+      ...labelledValues(text, isVisible),
       ...urlPasswords(text, true),
       ...urlPasswordEnds(text),
     ];
@@ -99,76 +91,14 @@ function maskCutWords(text: string): string {
 const minCutOffset = 700;
 
 /**
- * Finds the value after each secret key in free text, as in `token=abc`. Examines every key, because a value, masked or
- * not, may itself be the key of a secret: `credentials: password: abc`.
- */
-function assignedValues(text: string, isVisible: (rest: string) => boolean): Span[] {
-  const spans: Span[] = [];
-  let offset = 0;
-
-  for (const { 0: found, 1: key, index } of text.matchAll(assignedKey)) {
-    const start = index + found.length;
-    const isJsonKey = /[{,]\\?"$/.test(text.slice(Math.max(index - 3, 0), index));
-    const isSecret = start >= offset && (isJsonKey ? isSecretKey(key!) : precedesSecret(key!));
-    const length = isSecret && !isVisible(text.slice(start)) ? valueLength(text.slice(start)) : 0;
-    if (length > 0) {
-      spans.push({ start, end: start + length });
-      offset = start + length;
-    }
-  }
-
-  return spans;
-}
-
-/** The length of the value with which a text starts. A JSON array or object that was cut takes the rest of the text. */
-function valueLength(text: string): number {
-  if (!/^[[{][\s[{]*["\d]/.test(text)) {
-    return assignedValue.exec(text)?.[0].length ?? 0;
-  }
-
-  let depth = 0;
-  for (const { 0: token, index } of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[[\]{}]/g)) {
-    if ('[{'.includes(token)) depth++;
-    if (']}'.includes(token) && --depth === 0) return index + 1;
-  }
-
-  return text.length;
-}
-
-/**
  * The most payload secrets that `createRedactor()` searches a string for. More would take seconds, so the whole string
  * is masked instead.
  */
 const maxValues = 2000;
 
-/** A quick test that every secret key passes. Splitting each key of a payload into words is much slower. */
-const partOfSecretWord = new RegExp([...secretWords].map(word => [...word].join('[^a-z]*')).join('|'), 'i');
-
-export function isSecretKey(key: string): boolean {
-  if (!partOfSecretWord.test(key)) {
-    return false;
-  }
-
-  const words = key.match(/[A-Z]+(?![a-z])|[A-Z]?[a-z]+/g)?.map(word => word.toLowerCase()) ?? [];
-  return words.some((word, index) => secretWords.has(word) || secretWords.has(word + (words[index + 1] ?? '')));
-}
-
-/** Whether a key in free text precedes a secret. `card` doesn't: "invalid card: expired" reveals nothing. */
-function precedesSecret(key: string): boolean {
-  return isSecretKey(key.replace(/card/gi, '-'));
-}
-
 /** A step's name as the library's errors and stack frames quote it. Without the payload, any suffix may be a secret. */
 const stepSuffix =
   /((?:\b(?:step|signal|batch|(?:page|cursor|members|error) of) |at job\.\w+\()"[^\s":]+:)(?:[^"\\\n]|\\.)+/g;
-/** The part before the value in `token=abc`, `"apiKey": "abc"` and `Authorization: Bearer abc`. */
-const assignedKey = /([\w-]{3,64})(?:\\?["'])?\s*[:=]\s*/g;
-/**
- * A quoted or bare value. The quotes are escaped in JSON that is itself quoted as a string: `{\"token\":\"abc\"}`. A cut
- * may have removed the closing quote, or replaced the value's middle with an ellipsis.
- */
-const assignedValue =
-  /^(?:bearer\s+|basic\s+)?(?:\\".*?(?<!\\)\\"|"[^"\\\n]*(?:\\.[^"\\\n]*)*"|"[^"\n]*"|'[^'\n]*'|\\?["'][^\s,;)}\]].*|(?:… )?[^\s"',;&)}\]]+(?: … [^\s"',;&)}\]]+)?)/i;
 
 /**
  * Limits per payload, in characters. `maxExamined`: all paths and values passed to a custom `redact` function.
@@ -177,70 +107,73 @@ const assignedValue =
 const maxExamined = 20_000_000;
 const maxPaths = 4_000_000;
 
-interface HiddenValue extends JsonValue {
-  /** Whether it is only the password of a URL within the string at `path`. */
-  readonly isInUrl?: boolean;
-}
-
 /**
  * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
  * length, so a payload beyond `maxExamined` or `maxPaths` is hidden whole.
  */
-function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDetails): readonly HiddenValue[] {
+function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDetails): readonly JsonValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
   if (redact === 'none' || redact === 'all') {
     return redact === 'all' ? whole : [];
   }
 
-  const found: HiddenValue[] = [];
-  // The starts of the members whose key has a URL password. Paths repeat keys, so their object is hidden whole.
-  const urlMembers: number[] = [];
+  const found: JsonValue[] = [];
+  // A container is yielded after its children, which wait here for it.
+  const waiting: JsonValue[] = [];
   let examined = 0;
   for (const value of valuesIn(text)) {
-    examined += redact === 'secrets' ? 0 : value.path.length + value.end - value.start;
+    const { path, key, start, end } = value;
+    examined += redact === 'secrets' ? 0 : path.length + end - start;
     if (examined > maxExamined) {
       return whole;
     }
-    const urlMembersBefore = urlMembers.findLastIndex(start => start < value.start) + 1;
-    const hasUrlMember = urlMembers.splice(urlMembersBefore).length > 0;
-    if (value.key?.includes('/') && urlPasswords(value.key).length > 0) {
-      urlMembers.push(value.start);
-    }
+    const children = waiting.splice(waiting.findLastIndex(each => each.start < start) + 1);
+    waiting.push(value);
 
-    if (isHidden(value, text, redact, job) || hasUrlMember) {
-      // A container is yielded after its children, and replaces those that were found.
-      while (found.length > 0 && found.at(-1)!.start >= value.start) {
-        found.pop();
-      }
-      found.push(value);
-    } else {
-      for (const { start, end } of urlPasswordsInLiteral(text.slice(value.start, value.end))) {
-        found.push({ ...value, start: value.start + start, end: value.start + end, isInUrl: true });
-      }
-    }
+    const isHidden =
+      (redact !== 'secrets' && redact(path, JSON.parse(text.slice(start, end)), job)) ||
+      (key !== null && isSecretKey(key)) ||
+      secretsIn(stringAt(text, value)).length > 0 ||
+      // Paths repeat keys, so an object with a secret in a key, which may be a URL, is hidden whole.
+      children.some(child => child.key?.includes('/') && secretsIn(child.key).length > 0);
+    for (const each of isHidden ? [value] : namedBySibling(text, children)) found.push(each);
   }
 
-  return found.reduce((sum, { path }) => sum + path.length, 0) > maxPaths ? whole : found;
+  let offset = 0;
+  const outermost = found.sort((a, b) => a.start - b.start).filter(each => each.start >= offset && (offset = each.end));
+  return outermost.reduce((sum, { path }) => sum + path.length, 0) > maxPaths ? whole : outermost;
 }
 
-function isHidden(
-  { path, key, start, end }: JsonValue,
-  text: string,
-  redact: Redact | 'secrets',
-  job: JobDetails,
-): boolean {
-  return redact === 'secrets'
-    ? key !== null && isSecretKey(key)
-    : redact(path, JSON.parse(text.slice(start, end)), job);
+/** The secret of `['Authorization', 'abc']` or of `{ name: 'Authorization', value: 'abc' }`. */
+function namedBySibling(text: string, siblings: readonly JsonValue[]): JsonValue[] {
+  const hasSecretName = siblings.some(
+    each => /^(?:name|key|header)$/i.test(each.key ?? '') && isSecretKey(stringAt(text, each)),
+  );
+
+  return siblings.filter(({ key }, index) =>
+    key === null
+      ? index > 0 && namesNextElement(stringAt(text, siblings[index - 1]!))
+      : hasSecretName && /^values?$/i.test(key),
+  );
 }
 
-/** Differs from every path, so that a URL's password is never restored as a whole value, which would be displayed. */
-export function passwordName(path: string): string {
-  return path === '' ? 'password' : `password ${path}`;
+/** Empty for a value of another type. */
+function stringAt(json: string, { start, end }: Span): string {
+  return json[start] === '"' ? (JSON.parse(json.slice(start, end)) as string) : '';
 }
 
-/** For a duplicate key or several URLs in a string, placeholders after the first get a numeric suffix. */
-export function placeholderFor(path: string, repeats: Map<string, number>): string {
+/** The labelled values and URL passwords in a string of a payload. One of them hides the whole string. */
+function secretsIn(value: string): string[] {
+  if (!/[:=,]|bearer/i.test(value)) {
+    return [];
+  }
+
+  const text = withoutColors(value);
+  return [...labelledValues(text), ...urlPasswords(text)].map(({ start, end }) => text.slice(start, end));
+}
+
+/** For a duplicate key, placeholders after the first get a numeric suffix. */
+function placeholderFor(path: string, repeats: Map<string, number>): string {
   const count = (repeats.get(path) ?? 0) + 1;
   repeats.set(path, count);
 
@@ -252,15 +185,12 @@ export function pathOf(placeholder: string): string {
   return name === 'payload' ? '' : name;
 }
 
-/** The spellings of each string and number in a hidden JSON value that has at least `minSecretLength` characters. */
-function scalarsOf(stored: string): string[] {
-  const scalars: string[] = [];
-  for (const { start, end } of valuesIn(stored)) {
-    if (/["\d-]/.test(stored[start]!)) {
-      const text = stored.slice(start, end);
-      scalars.push(text.startsWith('"') ? (JSON.parse(text) as string) : text);
-    }
-  }
+/** How a text may repeat the strings and numbers of a hidden JSON value, or the secrets within those strings. */
+function spellingsOf(stored: string): string[] {
+  const scalars = [...valuesIn(stored)]
+    .map(value => (/[\d-]/.test(stored[value.start]!) ? stored.slice(value.start, value.end) : stringAt(stored, value)))
+    .flatMap(text => [text, ...secretsIn(text).map(secret => secret.replace(/^\\*["'`](.*?)\\?["'`]$/, '$1'))])
+    .flatMap(text => (/^(?:basic|bearer|token) /i.test(text) ? [text, text.slice(text.indexOf(' ') + 1)] : text));
 
   // An error may quote a string as it is, escaped as in JSON, or as the library's own messages escape it. A logged
   // request whose body is JSON has it escaped twice. A client decodes the percent escapes of a URL's password.

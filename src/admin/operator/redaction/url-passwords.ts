@@ -12,14 +12,12 @@ const endOfHosts = /[/?"'`\\<>]|[;,&]\w+=|$/;
 /** An `@` before an unmistakable host and its path or parameters. Any later `@` belongs to those. */
 const beforeHost = /@(?:(?:localhost|[\w-]+[.:][\w.:,-]+)\\*\/|[\w.:,/-]+[?;]\w+=)/;
 const passphrase = /^[^\s/@"]+(?: [^\s/@"]+){1,5}(?=@)/;
-const passwordParameter = /[?&;](?:\w*password|pwd)=[^&;"]+/gi;
 /** The library cuts no text before this offset. */
 const minCutOffset = 180;
 
 /**
- * Finds the password of each `scheme://user:password@host` and `scheme://host?password=…`, in linear time. `new URL()`
- * can't: it rejects several hosts and an unescaped `/` or `#`, and an invalid URL is the likeliest to be quoted in an
- * error.
+ * Finds the password of each `scheme://user:password@host`, in linear time. `new URL()` can't: it rejects several hosts
+ * and an unescaped `/` or `#`, and an invalid URL is the likeliest to be quoted in an error.
  *
  * @param mayBeCut whether to include a password whose `@` was lost when the text was shortened
  */
@@ -30,11 +28,8 @@ export function urlPasswords(text: string, mayBeCut = false): Span[] {
     const scheme = text.slice(Math.max(index - 5, 0), index);
     const start = index + slashes.length;
     const end = urls[ordinal + 1]?.index ?? text.length;
-    const password = passwordAfterUser(text, { start, end }, scheme, mayBeCut);
 
-    return password === null
-      ? passwordParameters(text, { start, end })
-      : [password, ...passwordParameters(text, { start: password.end, end })];
+    return passwordAfterUser(text, { start, end }, scheme, mayBeCut) ?? [];
   });
 }
 
@@ -55,15 +50,6 @@ function passwordAfterUser(text: string, url: Span, scheme: string, mayBeCut: bo
   const isCut = mayBeCut && isCutAt(text, start + word.length);
   const length = passwordLength(word, isCut) ?? passphrase.exec(rest)?.[0].length ?? 0;
   return length > 0 ? { start, end: start + length } : null;
-}
-
-function passwordParameters(text: string, { start, end }: Span): Span[] {
-  const [url = ''] = text.slice(start, end).split(endOfUrl, 1);
-
-  return Array.from(url.matchAll(passwordParameter), ({ 0: found, index }) => ({
-    start: start + index + found.indexOf('=') + 1,
-    end: start + index + found.length,
-  }));
 }
 
 /** Only web addresses have fragments, so `2024#x` is a password in any other URL. */
@@ -101,24 +87,4 @@ export function urlPasswordEnds(text: string): Span[] {
 export function withoutCutUrl(text: string): string {
   const last = [...text.matchAll(afterScheme)].at(-1)?.index ?? text.length;
   return text.slice(last).split(' ', 7).length < 7 ? text.slice(0, last) : text;
-}
-
-/** The passwords in a JSON string literal, as positions in its source text, whose escapes must survive an edit. */
-export function urlPasswordsInLiteral(literal: string): Span[] {
-  if (!literal.startsWith('"') || !/[@=]|\\u00/.test(literal)) {
-    return [];
-  }
-
-  let [decoded, source] = [0, 1];
-  const advanceTo = (index: number) => {
-    for (; decoded < index; decoded++) {
-      source += literal[source] !== '\\' ? 1 : literal[source + 1] === 'u' ? 6 : 2;
-    }
-    return source;
-  };
-
-  return urlPasswords(JSON.parse(literal) as string).map(({ start, end }) => ({
-    start: advanceTo(start),
-    end: advanceTo(end),
-  }));
 }

@@ -1,7 +1,6 @@
 import type { JobDetails, StepSnapshot } from '../../../index.ts';
 import type { RedactOptions } from './options.ts';
 import { tokensOf } from './json-text.ts';
-import { mask } from './quoted-values.ts';
 import { createRedactor, isSecretKey, redacted, type Redacted } from './secrets.ts';
 
 /** Each value of a result is searched for each secret of the payload. More pairs than this would take seconds. */
@@ -49,8 +48,7 @@ function createValueRedactor(
     let offset = 0;
     for (const { start, text: token } of scalars) {
       const value = token.startsWith('"') ? (JSON.parse(token) as string) : token;
-      // After a label, as in `x-access-token:`, only the first word of a URL's placeholder would be replaced.
-      const masked = redactText(value.replace(/‹hidden password[^‹›]*›\d*/g, mask));
+      const masked = redactText(value);
       if (masked !== value) {
         parts.push(text.slice(offset, start), JSON.stringify(masked));
         offset = start + token.length;
@@ -71,7 +69,7 @@ export class StepRedactor {
   constructor(job: JobDetails, payload: Redacted, redact: RedactOptions['redact']) {
     this.#redactValue = createValueRedactor(job, payload, redact);
     this.#redactText = createRedactor({ redact }, payload.hidden.values());
-    this.#masksByKey = redact === 'secrets';
+    this.#masksByKey = redact !== 'none';
   }
 
   /** Redacts the suffix, which a handler may build from the payload. The rest comes from the definition. */
