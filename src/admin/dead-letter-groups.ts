@@ -1,13 +1,18 @@
 import { dateOf } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
-import { sha256 } from '../core/basics/text.ts';
-import type { BriefJob, JobFilter, SearchAnswer } from '../core/contracts/job-queries.ts';
+import { compareTexts, sha256 } from '../core/basics/text.ts';
+import {
+  maxCount,
+  type BriefJob,
+  type JobFilter,
+  type SearchAnswer,
+  type SearchRequest,
+} from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
-import { errorPattern, groupPattern } from '../core/input/error-pattern.ts';
-import { firstLine } from '../core/input/error-summary.ts';
+import { errorKind } from '../core/input/error-kind.ts';
+import { groupPattern } from '../core/input/error-pattern.ts';
 import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
-import type { JobSnapshot } from '../core/job/snapshot.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
 
 /**
@@ -27,7 +32,7 @@ export interface DeadLetterGroup {
   readonly reason: FailureReason | null;
   /**
    * The first line of the error and of its innermost cause, or a schema's first issue, with `…` in place of ids and
-   * numbers other than HTTP status codes. Not masked; null if there is no error.
+   * numbers other than statuses and error codes. Not masked; null if there is no error.
    */
   readonly pattern: string | null;
   /** How many of the examined jobs belong to the group. */
@@ -36,8 +41,8 @@ export interface DeadLetterGroup {
   readonly last: Date;
   /** Its most recent jobs, up to five. */
   readonly examples: readonly JobKey[];
-  /** @internal Masks the latest error, and returns the pattern of that. A copied group lacks it. */
-  patternAfter?(mask: (text: string) => string): string | null;
+  /** @internal What the store returned for it, most recent first. A copied group lacks it. */
+  readonly members?: readonly BriefJob[];
 }
 
 /** The return value of `deadLetters.groups()`. */
@@ -53,20 +58,8 @@ export type DeadState = (typeof deadStates)[number];
 
 const maxExamples = 5;
 const scanBatchSize = 250;
-/**
- * The most jobs scanned for one page of a group. It equals the number that `deadLetters.groups()` examines by default,
- * so that a group's first page scans all the jobs that it counted.
- */
-const pageScanLimit = 1000;
-
-/** What the jobs of a group have in common. */
-type Traits = readonly [
-  state: DeadState,
-  name: string,
-  version: string,
-  reason: FailureReason | null,
-  pattern: string | null,
-];
+/** Precedes an error's class and code in a group's id, where other groups have a hash. */
+const kindPrefix = 'kind:';
 
 /** The content of a group's id. It appears in links, so it has a hash instead of the pattern, which may quote a secret. */
 type IdFields = readonly [
@@ -80,48 +73,61 @@ type IdFields = readonly [
 
 /** Groups the `newest` most recently finished jobs that match the filter. */
 export async function groupsOf(store: JobLister, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
-  const request = { order: 'ended', after: null, limit: newest, examine: null } as const;
+  // A scan gives each state an equal share, although one state usually has nearly all dead letters.
+  const examine = Math.max(newest, maxCount) * (filter.states?.length ?? 1);
+  const request = { order: 'ended', after: null, limit: newest, examine, listed: maxExamples } as const;
   const { jobs, next, searchedTo } = await store.searchBriefly(filter, request);
   const end = next === null ? null : (searchedTo ?? next.at);
 
-  return Object.freeze({ groups: grouped(jobs), searchedTo: end === null ? null : dateOf(end) });
+  return Object.freeze({ groups: grouped(jobs, groupPattern, hashOf), searchedTo: end === null ? null : dateOf(end) });
+}
+
+/**
+ * Regroups dead letters by the class and code of their errors, which take the place of `pattern`. Nothing in the result
+ * depends on the rest of an error, not even the order of ties.
+ */
+export function groupsByKind(groups: readonly DeadLetterGroup[]): readonly DeadLetterGroup[] {
+  const jobs = groups.flatMap(group => group.members!).sort((a, b) => +b.finishedAt! - +a.finishedAt!);
+
+  return grouped(jobs, kindOf, kind => kind && kindPrefix + kind)
+    .map(group => ({ ...group, examples: [] }))
+    .sort((a, b) => b.count - a.count || +b.last - +a.last || compareTexts(a.id, b.id));
+}
+
+/** Whether the id is one of `groupsByKind()`. @throws InvalidOptionError if it isn't a group's id */
+export function isGroupByKind(id: string): boolean {
+  return parsed(id)[4]?.startsWith(kindPrefix) ?? true;
 }
 
 /** @param jobs most recently finished first */
-function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
-  const byTraits = new Map<string, BriefJob[]>();
-  const patternOf = memoized(groupPattern);
-  for (const job of jobs) {
-    const traits = JSON.stringify(traitsOf(job, patternOf));
-    const known = byTraits.get(traits);
-    if (known === undefined) {
-      byTraits.set(traits, [job]);
-    } else {
-      known.push(job);
-    }
-  }
+function grouped(
+  jobs: readonly BriefJob[],
+  patternOf: (error: string) => string,
+  idPartOf: (pattern: string | null) => string | null,
+): readonly DeadLetterGroup[] {
+  const known = memoized(patternOf);
+  const patternIn = (job: BriefJob, error = errorOf(job)) => (error === null ? null : known(error));
+  const byTraits = Map.groupBy(jobs, job => {
+    return JSON.stringify([job.state, job.name, job.version, job.failureReason, patternIn(job)]);
+  });
 
-  const groups = [...byTraits].map(([text, members]) => {
-    const [state, name, version, reason, pattern] = JSON.parse(text) as Traits;
-    const last = members[0]!.finishedAt!;
-    const fields: IdFields = [state, name, version, reason, hashOf(pattern), last.getTime()];
-    const error = errorOf(members[0]!);
-
+  const groups = [...byTraits.values()].map(members => {
+    const { name, version, failureReason: reason, ...latest } = members[0]!;
+    const [state, last, pattern] = [latest.state as DeadState, latest.finishedAt!, patternIn(members[0]!)];
     const group = {
-      id: encodeGroupId(fields),
+      id: encodeGroupId([state, name, version, reason, idPartOf(pattern), last.getTime()] satisfies IdFields),
       name,
       version,
       state,
       reason,
       pattern,
-      count: members.length,
+      count: members.reduce((sum, { count = 1 }) => sum + count, 0),
       last,
       examples: Object.freeze(members.slice(0, maxExamples).map(({ scope, id }) => Object.freeze({ scope, id }))),
     };
-    // Not enumerable, so that a group stays plain data for JSON and comparisons.
-    const value = (mask: (text: string) => string) => error && groupPattern(mask(error), mask);
 
-    return Object.freeze(Object.defineProperty(group, 'patternAfter', { value }));
+    // Not enumerable, so that a group stays plain data for JSON and comparisons.
+    return Object.freeze(Object.defineProperty(group, 'members', { value: members }));
   });
 
   return Object.freeze(groups.sort((a, b) => b.count - a.count));
@@ -134,29 +140,33 @@ function grouped(jobs: readonly BriefJob[]): readonly DeadLetterGroup[] {
 interface GroupedJobs {
   readonly filter: JobFilter;
   /**
-   * The pattern of the error's first line, for the audit log, where no payload can mask what a cause quotes. Null until
+   * The class and code of the group's error, for the audit log, where no payload can mask what an error quotes. Null until
    * `in` has found a job of the group, because the id has only a hash.
    */
-  readonly pattern: () => string | null;
+  readonly errorKind: () => string | null;
   readonly in: (store: JobLister) => JobLister;
 }
 
 /** @throws InvalidOptionError if `id` isn't a valid group id */
 export function jobsOfGroup(id: string): GroupedJobs {
-  const [state, name, version, reason, patternHash, last] = parsed(id);
-  let pattern: string | null = null;
-  const isMember = (job: JobSnapshot) => {
+  const [state, name, version, reason, idPart, last] = parsed(id);
+  const partOf = memoized(hashOf);
+  const idPartOf = (error: string) =>
+    idPart?.startsWith(kindPrefix) ? kindPrefix + kindOf(error) : partOf(groupPattern(error));
+  let found: string | null = null;
+  const isMember = (job: BriefJob) => {
     const error = errorOf(job);
-    if (hashOf(error && groupPattern(error)) !== patternHash) {
+    const isAlike = job.state === state && job.name === name && job.version === version && job.failureReason === reason;
+    if (!isAlike || (error === null ? null : idPartOf(error)) !== idPart) {
       return false;
     }
 
-    pattern = error && errorPattern(firstLine(error));
-    return job.state === state && job.name === name && job.version === version && job.failureReason === reason;
+    found ??= error;
+    return true;
   };
 
   return {
-    pattern: () => pattern,
+    errorKind: () => found && kindOf(found),
     filter: {
       states: [state],
       names: [name],
@@ -168,11 +178,7 @@ export function jobsOfGroup(id: string): GroupedJobs {
   };
 }
 
-function listerOfMembers(store: JobLister, isMember: (job: JobSnapshot) => boolean): JobLister {
-  const search: JobLister['search'] = (filter, request) => {
-    return pageOfMembers(limit => store.search(filter, { ...request, limit }), isMember, request.limit);
-  };
-
+function listerOfMembers(store: JobLister, isMember: (job: BriefJob) => boolean): JobLister {
   return {
     list: async (filter, page) => {
       const found = [];
@@ -187,43 +193,57 @@ function listerOfMembers(store: JobLister, isMember: (job: JobSnapshot) => boole
 
       return found.slice(0, page.limit);
     },
-    search,
-    searchBriefly: search,
+    search: (filter, request) => pageOfMembers(store, filter, request, isMember),
+    searchBriefly: async (filter, request) => {
+      const found = await store.searchBriefly(filter, request);
+      return { ...found, jobs: found.jobs.filter(isMember) };
+    },
   };
 }
 
 /**
- * Reads a page of a group's jobs. If jobs with other errors are interleaved, it scans further, and sets `searchedTo` if
- * the page still isn't full.
+ * Reads a page of a group's jobs. If jobs with other errors are interleaved, it looks for the page's jobs among as many
+ * as `groups()` counts by default, and sets `searchedTo` if the page still isn't full.
  */
 async function pageOfMembers(
-  search: (limit: number) => Promise<SearchAnswer>,
-  isMember: (job: JobSnapshot) => boolean,
-  limit: number,
+  store: JobLister,
+  filter: JobFilter,
+  request: SearchRequest,
+  isMember: (job: BriefJob) => boolean,
 ): Promise<SearchAnswer> {
-  const near = await search(limit);
-  if (near.jobs.every(isMember)) {
-    return near;
+  const { limit } = request;
+  const examine = request.examine ?? maxCount;
+  const near = await store.search(filter, { ...request, examine });
+  if (near.next === null || near.jobs.every(isMember)) {
+    return { ...near, jobs: near.jobs.filter(isMember) };
   }
 
-  const far = near.next === null ? near : await search(pageScanLimit);
-  const tooMany = far.jobs.filter(isMember)[limit];
-  // Only the store can produce the next position, so search again, stopping before the first job of the group that
-  // doesn't fit on the page.
-  const { jobs, next, searchedTo } = tooMany === undefined ? far : await search(far.jobs.indexOf(tooMany));
-  const members = jobs.filter(isMember);
+  const far = await store.searchBriefly(filter, { ...request, examine, limit: maxCount, listed: limit + 1 });
+  // With one job more than fits on the page, the store returns the position of the next page.
+  const wanted = far.jobs.filter(isMember).slice(0, limit + 1);
+  const keys = new Set(wanted.map(keyOf));
+  const page = await store.search({ ...filter, ids: wanted.map(({ id }) => id) }, { ...request, examine: Infinity });
+  const jobs = page.jobs.filter(job => keys.has(keyOf(job)) && isMember(job));
+  if (page.next !== null && jobs.length < wanted.length) {
+    return { ...page, jobs };
+  }
 
-  return { jobs: members, next, searchedTo: next === null || members.length >= limit ? null : (searchedTo ?? next.at) };
+  const { next, searchedTo } = far;
+  return { jobs, next, searchedTo: next === null || jobs.length === limit ? null : (searchedTo ?? next.at) };
 }
 
-function traitsOf(job: BriefJob, patternOf: (error: string) => string): Traits {
-  const { state, name, version, failureReason } = job;
-  const error = errorOf(job);
-
-  return [state as DeadState, name, version, failureReason, error && patternOf(error)];
+function keyOf({ scope, id }: JobKey): string {
+  return JSON.stringify([scope, id]);
 }
 
-function errorOf({ lastErrorMessage, lastError }: BriefJob & { readonly lastError?: string | null }): string | null {
+function kindOf(error: string): string {
+  return errorKind(error).text;
+}
+
+export function errorOf({
+  lastErrorMessage,
+  lastError,
+}: BriefJob & { readonly lastError?: string | null }): string | null {
   return lastError ?? lastErrorMessage ?? null;
 }
 

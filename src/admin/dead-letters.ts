@@ -2,7 +2,7 @@ import { listAdvice } from '../core/input/list-advice.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
 import { refuseUnset } from '../core/basics/refuse-unset.ts';
-import type { JobFilter } from '../core/contracts/job-queries.ts';
+import { maxCount, type JobFilter } from '../core/contracts/job-queries.ts';
 import type { JobLister } from '../core/contracts/store.ts';
 import { checkedInteger } from '../core/job/option-checks.ts';
 import type { JobSnapshot } from '../core/job/snapshot.ts';
@@ -66,10 +66,10 @@ export interface DeadLetters<Filter extends ScopedDeadLetterFilter = DeadLetterF
    * Groups the most recent dead letters by definition, failure reason, and error, including its innermost cause,
    * without numbers and ids. To act on a whole group, pass its `id` as `group` to another method.
    *
-   * @param filter.newest how many of the most recently finished jobs to examine: 1 to 10,000.
-   * @default 1000
+   * @param filter.newest how many of the most recently finished jobs to examine: 1 to 100,000.
+   * @default 10_000
    */
-  groups(filter?: Omit<Filter, 'group'> & { readonly newest?: number }): Promise<DeadLetterGroups>;
+  groups(filter?: Filter & { readonly newest?: number }): Promise<DeadLetterGroups>;
   /**
    * Requeues dead letters with their remaining attempts; jobs with none left are skipped. Jobs that were cancelled
    * because of them are requeued too, and aren't counted. The older matches of their limit keys go first, even beyond
@@ -102,7 +102,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
       }
 
       const group = jobsOfGroup(filter.group);
-      const auditFilter = () => ({ ...found, error: group.pattern() });
+      const auditFilter = () => ({ ...found, error: group.errorKind() });
       return work(found, { jobs, events, lister: group.in(jobs), auditFilter });
     });
   };
@@ -135,7 +135,7 @@ export function deadLettersOf(withStores: WithStores, scope?: string): DeadLette
         return Object.freeze(Object.fromEntries(counts.map(({ reason, count }) => [reason, count])));
       });
     },
-    groups: ({ newest = defaultNewest, ...filter }: DeadLetterFilter & { readonly newest?: number } = {}) => {
+    groups: ({ newest = maxCount, ...filter }: DeadLetterFilter & { readonly newest?: number } = {}) => {
       return on('groups', filter, async (found, { lister }) => {
         return groupsOf(lister, found, checkedInteger('newest', newest, 1, maxNewest));
       });
@@ -159,8 +159,7 @@ interface CallContext extends Pick<ControlStores, 'jobs' | 'events'> {
 }
 
 const mutatingCalls: ReadonlyArray<keyof DeadLetters> = ['retry', 'resurrect', 'purge'];
-const defaultNewest = 1000;
-const maxNewest = 10_000;
+const maxNewest = 100_000;
 const knownRequeueOptions = [...knownBulkOptions, 'children'] as const;
 
 function hasAttemptsLeft({ attemptCount, attemptLimit }: JobSnapshot): boolean {

@@ -1,4 +1,5 @@
 import { beforeEach, expect, test } from '@jest/globals';
+import { decodeArray, encodeArray } from '../../src/core/input/encoded-array.ts';
 import { errorPattern } from '../../src/core/input/error-pattern.ts';
 import { defineJob } from '../../src/core/job/define-job.ts';
 import type { FailureReason } from '../../src/core/job/states.ts';
@@ -17,6 +18,12 @@ test.each([
   ['Request 12 failed with status code 401.', 'Request … failed with status code 401.'],
   ['{"statusCode": 429}', '{"statusCode": 429}'],
   ['status 5031, HTTP 192.168.0.1, status 777', 'status …, HTTP …, status …'],
+  ['API answered 401 for order 401', 'API answered 401 for order …'],
+  ['Error: 429 Too Many Requests', 'Error: 429 Too Many Requests'],
+  ['Declined 51.00 EUR with code 51 after 96 ms', 'Declined … EUR with code 51 after … ms'],
+  ['{"errorCode":"05","errno":-111} SQLSTATE[40P01]', '{"errorCode":"05","errno":-111} SQLSTATE[40P01]'],
+  ['returned 404 rows, failed with 500.00 EUR', 'returned … rows, failed with … EUR'],
+  ['wrong code 483920, zip code 90210, barcode 17', 'wrong code …, zip code …, barcode …'],
   ['', ''],
   ['x'.repeat(400), 'x'.repeat(300)],
 ])('the error %j has the pattern %j', (message, pattern) => {
@@ -106,13 +113,13 @@ forEachDriver(driver => {
     expect(await letters().retry({ group }, { limit: 10 })).toEqual({ matched: 0, affected: 0 });
   });
 
-  test('the audit trail records which errors a bulk call targeted', async () => {
+  test('the audit trail records the class of a group’s error, and not its text', async () => {
     const group = (await letters().groups()).groups[0]!.id;
 
     await letters().purge({ group }, { limit: 10, actor: 'ann' });
 
     const { entries } = await jobs().admin.audit();
-    expect(entries.at(-1)!.details).toMatchObject({ filter: { names: ['card.charge'], error: 'Error: no card …' } });
+    expect(entries.at(-1)!.details).toMatchObject({ filter: { names: ['card.charge'], error: 'Error' } });
   });
 
   test('a job that was requeued and failed again no longer belongs to the earlier group', async () => {
@@ -134,7 +141,8 @@ forEachDriver(driver => {
     await expect(letters().count({ group } as never)).rejects.toEqual(refused('group'));
     await expect(letters().groups({ newest: 0 })).rejects.toEqual(refused('newest'));
     const forged = Buffer.from(JSON.stringify(['[]', 1])).toString('base64url');
-    for (const wrong of ['', 'x', 5, forged]) {
+    const ofRelease16 = encodeArray([2, ...decodeArray(group).slice(1)]);
+    for (const wrong of ['', 'x', 5, forged, ofRelease16]) {
       await expect(letters().purge({ group: wrong as string }, { limit: 1 })).rejects.toEqual(refused('group'));
     }
   });

@@ -95,7 +95,7 @@ forEachDriver(driver => {
       }
       await on.jobs.deadLetters.purge({ group }, { ...all, actor: 'ann' });
       expect((await on.jobs.admin.audit()).entries.map(({ details }) => details)).toContainEqual(
-        expect.objectContaining({ filter: expect.objectContaining({ error: 'Error: no login' }) }),
+        expect.objectContaining({ filter: expect.objectContaining({ error: 'Error' }) }),
       );
     });
   });

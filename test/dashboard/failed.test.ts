@@ -60,7 +60,7 @@ test.each(['password=horse', 'x://app1:2-horse@db', '\u001b[1mpassword\u001b[0m=
   },
 );
 
-test('the audit log masks the error of a retried group', async () => {
+test('the audit log has only the class of a retried group’s error', async () => {
   const submission = aSubmission();
   await failJob(on, submission, { error: 'password=horse' });
   await failJob(on, aSubmission(), { error: 'password=mule' });
@@ -71,7 +71,7 @@ test('the audit log masks the error of a retried group', async () => {
   await visitor.post({ page: 'bulk', view: 'failed', group }, { action: 'bulk-retry', confirmed: 'yes', until });
 
   expect((await on.jobs.admin.list({ states: ['queued'] })).jobs).toMatchObject([{ id: submission.id }]);
-  expect(textOf((await visitor.get({ page: 'audit' })).text)).toContain('"error":"password=‹hidden›"');
+  expect(textOf((await visitor.get({ page: 'audit' })).text)).toContain('"error":"Error"');
 });
 
 test('a group is deleted when its number was typed', async () => {
@@ -107,15 +107,15 @@ test('a time filter excludes earlier failures from the groups and from their act
 });
 
 test('past the scan limit, counts are shown as inexact, with a link to earlier jobs', async () => {
-  await insertMany(on.orm, 'old', 1003, { state: 'failed', name: `case when i <= 3 then 'rare' else 'common' end` });
+  await insertMany(on.orm, 'old', 10_003, { state: 'failed', name: `case when i <= 3 then 'rare' else 'common' end` });
   await on.orm.em.fork().execute('update durable_job set finished_at = finished_at * 1000');
 
-  expect(textOf((await visitor.get({ page: 'failed' })).text)).toContain('common@1 1,000+');
+  expect(textOf((await visitor.get({ page: 'failed' })).text)).toContain('common@1 10,000+');
   expect(textOf((await visitor.get(await addressOf('Search further'))).text)).toContain('rare@1 3 ');
 });
 
 test("a search that hit its scan limit doesn't claim that no job has failed", async () => {
-  await insertMany(on.orm, 'foreign', 3000, { state: 'failed' });
+  await insertMany(on.orm, 'foreign', 12_000, { state: 'failed' });
   await on.jobs.submit(Array.from({ length: 2001 }, () => aSubmission({ scope: 'acme' })));
 
   const text = textOf((await visitor.get({ page: 'failed', scope: 'acme' })).text);

@@ -240,7 +240,10 @@ export function toSnapshot(row: SnapshotRow | (NewJobRow & Partial<SnapshotRow>)
 
 /** Maps a row of `briefSearch`, which selects only the few columns by which failed jobs are grouped. */
 export function toBriefJob(
-  row: TableRow<'job', 'scope' | 'id' | 'name' | 'version' | 'state' | 'failure_reason' | 'last_error' | 'finished_at'>,
+  row: TableRow<
+    'job',
+    'scope' | 'id' | 'name' | 'version' | 'state' | 'failure_reason' | 'last_error' | 'finished_at'
+  > & { readonly job_count?: Numeric },
 ): BriefJob & Pick<JobSnapshot, 'lastError'> {
   return {
     scope: row.scope,
@@ -252,6 +255,7 @@ export function toBriefJob(
     lastError: textOrNull(row.last_error),
     lastErrorMessage: firstLineOf(textOrNull(row.last_error)),
     finishedAt: dateOrNull(row.finished_at),
+    count: Number(row.job_count ?? 1),
   };
 }
 

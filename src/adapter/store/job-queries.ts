@@ -121,8 +121,16 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return this.#found(this.#statements, toSnapshot, filter, request);
   }
 
-  async searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>> {
-    return this.#found(briefSearch(this.#statements), toBriefJob, filter, request);
+  async searchBriefly(
+    filter: JobFilter,
+    request: SearchRequest & { readonly listed?: number },
+  ): Promise<SearchAnswer<BriefJob>> {
+    return this.#found(
+      briefSearch(this.#statements, filter, request.listed ?? request.limit),
+      toBriefJob,
+      filter,
+      request,
+    );
   }
 
   async find(id: string): Promise<JobSnapshot[]> {

@@ -118,22 +118,22 @@ export class JobSearch<R extends BriefRow> {
 
   async #inOrder(order: SearchOrder<R>, filter: JobFilter, request: SearchRequest): Promise<Found<R>> {
     const { limit, examine } = request;
-    const rows: R[] = [];
+    let rows: R[] = [];
     let left = examine ?? this.#statements.examined;
     let place = request.after;
 
     for (;;) {
       const count = Math.min(left, this.#statements.examinedPerStatement);
       const end = order.isExact ? null : await order.endOf(place, count);
-      rows.push(...(await order.read(place, end, limit + 1 - rows.length)));
-      if (end === null || rows.length > limit) {
+      rows = rows.concat(await order.read(place, end, limit + 1 - jobsIn(rows)));
+      if (end === null || jobsIn(rows) > limit) {
         return pageOf(rows, filter, request);
       }
 
       place = behind(end, request.order);
       left -= count;
       if (left <= 0) {
-        return { ...pageOf(rows, filter, request), next: place, searchedTo: rows.length < limit ? end.at : null };
+        return { ...pageOf(rows, filter, request), next: place, searchedTo: jobsIn(rows) < limit ? end.at : null };
       }
       await nextTurn();
     }
@@ -195,13 +195,18 @@ const maxScopes = 500;
 
 /** Cuts the rows to the page size. An extra row means that there is a next page. */
 function pageOf<R extends BriefRow>(rows: readonly R[], filter: JobFilter, { order, limit }: SearchRequest): Found<R> {
-  const found = rows.slice(0, limit).map(row => ({ row, position: positionOf(row, order) }));
+  const isMore = jobsIn(rows) > limit;
+  const found = rows.slice(0, isMore ? -1 : limit).map(row => ({ row, position: positionOf(row, order) }));
 
   return {
     rows: filter.metadata === undefined ? found : found.filter(({ row }) => hasLabels(row, filter.metadata!)),
-    next: rows.length > limit ? found.at(-1)!.position : null,
+    next: isMore ? found.at(-1)!.position : null,
     searchedTo: null,
   };
+}
+
+function jobsIn(rows: readonly BriefRow[]): number {
+  return rows.reduce((sum, row) => sum + Number(row.job_count ?? 1), 0);
 }
 
 function positionOf(row: BriefRow, order: JobOrder): SearchPosition {

@@ -4,7 +4,7 @@ import { durationMs, type Duration } from '../../core/basics/duration.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import type { ExecutorProblem, ExecutorSnapshot, Lane } from '../../core/contracts/job-queries.ts';
+import { maxCount, type ExecutorProblem, type ExecutorSnapshot, type Lane } from '../../core/contracts/job-queries.ts';
 import type { DueKey, LaneName } from '../../core/contracts/limits.ts';
 import type {
   HeldKeyFilter,
@@ -62,7 +62,7 @@ export interface Assessment extends Overview {
 
 export interface Limits extends MessageLimits {
   readonly maxLagMsOf: (queue: string) => number | null;
-  /** How many failed jobs are read and grouped. */
+  /** How many failed jobs are grouped. */
   readonly failedJobs: number;
 }
 
@@ -94,7 +94,7 @@ export function limitsOf({ maxLag, maxMessageLag = '5m', failedSince }: Overview
     failedSince: dateOf(
       failedSince === undefined ? Math.max(0, clock.now() - dayMs * 1000) : checkedInstant('failedSince', failedSince),
     ),
-    failedJobs: 1000,
+    failedJobs: maxCount,
   };
 }
 

@@ -181,8 +181,14 @@ export type SearchedText = (typeof searchedTexts)[number];
 export interface OperatorQueries {
   /** Lists matching jobs in the given order, from a cursor. Each statement scans a bounded number of jobs. */
   search(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer>;
-  /** Like `search`, with fewer fields, for calls that aggregate many jobs, such as the grouping of failed jobs. */
-  searchBriefly(filter: JobFilter, request: SearchRequest): Promise<SearchAnswer<BriefJob>>;
+  /**
+   * Like `search`, with fewer fields, for grouping failed jobs. Of the jobs with one definition, state, reason and error,
+   * a store may return only the first `request.listed`, and add the others to the `count` of the last of those.
+   */
+  searchBriefly(
+    filter: JobFilter,
+    request: SearchRequest & { readonly listed?: number },
+  ): Promise<SearchAnswer<BriefJob>>;
   /** Returns the jobs with this id in any scope, most recently created first. */
   find(id: string): Promise<JobSnapshot[]>;
   /** A job with its payload; null if there is none. */
@@ -214,7 +220,10 @@ export interface SearchRequest {
 export type BriefJob = Pick<
   JobSnapshot,
   'scope' | 'id' | 'name' | 'version' | 'state' | 'failureReason' | 'lastErrorMessage' | 'finishedAt'
->;
+> & {
+  /** How many jobs it stands for. @default 1 */
+  readonly count?: number;
+};
 
 /** A page of the jobs that match a search. */
 export interface SearchAnswer<Job = JobSnapshot> {

@@ -30,19 +30,30 @@ const severalInARow = /…(?:[-.,:;_/+]*…)+/g;
  */
 const longestName = 15;
 
-/** A number that `HTTP`, `status` or the like marks as an HTTP status code, which tells causes apart. */
-const statusCode =
-  /(?<=\b(?:HTTP(?:\/[\d.]{1,3}| error)?|status(?:[ _]?code)?|response code|responded with)["']?[ :=]{1,3})([1-5]\d\d)(?![\p{L}\p{N}]|[-.,:/]\p{N})/iu;
+const separator = String.raw`["']?[ :=#([]{1,3}["']?`;
+/** These codes belong to one customer, and say nothing about the cause. */
+const personal = 'zip|post|postal|area|promo|coupon|discount|voucher|verification|confirmation|security|login|otp';
+const units = 'ms|seconds|bytes|rows|items|records|results|cents|usd|eur|gbp';
+
+/** A number that the word before it marks as a status or an error code, which tells causes apart. */
+const code = new RegExp(
+  String.raw`(?=-?[a-z]{0,2}\d)(${[
+    String.raw`(?<=\b(?:HTTP(?:\/[\d.]{1,3}| error)?|status|responded with)${separator})[1-5]\d\d`,
+    String.raw`(?<=(?:(?:answered|responded|replied|returned|failed)(?: with)?|\bgot|error|exception)${separator})[45]\d\d`,
+    String.raw`(?<=(?:(?<!(?:${personal})[ _-]?|\b(?:bar|de|en|uni|pass|pin))code|errno|SQLSTATE)${separator})-?[a-z]{0,2}\d[\da-z]{0,4}`,
+  ].join('|')})(?![\p{L}\p{N}]|[-.,:/]\p{N}| (?:${units})\b)`,
+  'iu',
+);
 
 /**
- * Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. HTTP status
- * codes stay.
+ * Replaces the numbers and ids in a message, so that errors with one cause match: `connect ECONNREFUSED …`. Statuses and
+ * error codes stay.
  */
 export function errorPattern(message: string): string {
   return message
     .slice(0, comparedLength)
     .replace(uuid, '…')
-    .split(statusCode)
+    .split(code)
     .map((part, index) => (index % 2 === 1 ? part : withoutNumbers(part)))
     .join('');
 }

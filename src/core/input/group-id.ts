@@ -1,7 +1,7 @@
 import { decodeArray, encodeArray } from './encoded-array.ts';
 
 /** Names the rule by which errors are grouped, so that an id of another rule can't select the wrong dead letters. */
-const tag = 2;
+const tag = 3;
 
 export function encodeGroupId(fields: readonly unknown[]): string {
   return encodeArray([tag, ...fields]);

@@ -39,6 +39,8 @@ export const mysqlSearch: SearchStatements = {
   maxSmallSetSize: 5000,
   positionOf: new Raw('instr'),
   containsText,
+  // A sort compares only the first `max_sort_length` bytes of a text.
+  digest: column => sql`unhex(sha2(${column}, 256))`,
   scopeHashes: (t, after, limit) => sql<{ hash: string }>`
     with recursive heads(row_id, ordinal) as (
       select * from (

@@ -33,6 +33,7 @@ export const postgresqlSearch: SearchStatements = {
   positionOf: new Raw('strpos'),
   containsText: (column, text) => sql`lower(${column} collate "C") ~ ${regExpSource(text)}`,
   containsAny: (column, texts) => sql`lower(${column} collate "C") ~ ${texts.map(regExpSource).join('|')}`,
+  digest: column => sql`hashtextextended(${column} collate "C", 0)`,
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastIdCharacter());
     const last = row!.last_character;

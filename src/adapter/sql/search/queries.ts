@@ -1,5 +1,5 @@
 import { dateOf, type Micros } from '../../../core/basics/clock.ts';
-import type { JobFilter, JobOrder, JobQueries } from '../../../core/contracts/job-queries.ts';
+import type { JobFilter, JobQueries } from '../../../core/contracts/job-queries.ts';
 import type { SubjectFilter } from '../../../core/contracts/store.ts';
 import type { FailureReason, JobState } from '../../../core/job/states.ts';
 import { storedFailureOf } from '../../../core/job/stored-fields.ts';
@@ -102,23 +102,40 @@ const briefColumns = columnsOf('job', ['scope_hash', 'scope', 'id', 'name', 'ver
   columnsOf('job', ['metadata', 'created_at', 'next_run_at', 'finished_at']),
 );
 
-const columns = sql`${briefColumns}, ${groupedError('last_error')} as last_error`;
+export type BriefRow = Selected<typeof briefColumns> & TableRow<'job', 'last_error'> & { readonly job_count?: Numeric };
 
-export type BriefRow = Selected<typeof briefColumns> & TableRow<'job', 'last_error'>;
-
-/** Wraps the search queries to return only a few columns per job: an error alone may have thousands of characters. */
-export function briefSearch(search: SearchStatements): SearchStatements<BriefRow> {
-  const briefly = (found: Statement, order: JobOrder) => {
-    return sql<BriefRow>`select ${columns} from (${found}) as found order by ${orders[order]}`;
-  };
+/**
+ * Wraps the search queries to return a few columns of the first `listed` jobs that failed alike, and to count the others
+ * in `job_count`. The last two jobs within a query's limit are never merged, because they mark the end of a page.
+ */
+export function briefSearch(search: SearchStatements, filter: JobFilter, listed: number): SearchStatements<BriefRow> {
+  // The caller rechecks the metadata of each row.
+  const texts = ['last_error', ...(filter.metadata === undefined ? [] : ['metadata'])];
+  const digests = texts.map(name => search.digest(new Raw(name))).reduce((all, each) => sql`${all}, ${each}`);
+  const briefly = (found: Statement, order: Raw, limit: number) => sql<BriefRow>`
+    select ${briefColumns}, last_error, case when nth = ${listed} then total - nth + 1 else 1 end as job_count
+    from (
+      select placed.*, row_number() over alike as nth,
+        count(*) over (alike rows between unbounded preceding and unbounded following) as total
+      from (
+        select ${briefColumns}, ${groupedError('last_error')} as last_error, row_number() over (order by ${order}) as place
+        from (${found}) as found
+      ) as placed
+      window alike as (
+        partition by ${digests}, case when place < ${limit - 1} then 0 else place end, name, version, state, failure_reason
+        order by place
+      )
+    ) as counted
+    where nth <= ${listed}
+    order by place
+  `;
 
   return {
     ...search,
-    created: (...asked) => briefly(search.created(...asked), asked[2]),
-    ended: (...asked) => briefly(search.ended(...asked), 'ended'),
-    due: async (...asked) => briefly(await search.due(...asked), 'due'),
-    readSmallSet: (t, set, order, part) =>
-      sql<BriefRow>`select ${columns} from (${search.readSmallSet(t, set, order, part)}) as found order by ${order}`,
+    created: (t, part, order) => briefly(search.created(t, part, order), orders[order], part.limit),
+    ended: (t, states, part) => briefly(search.ended(t, states, part), orders.ended, part.limit),
+    due: async (run, t, part) => briefly(await search.due(run, t, part), orders.due, part.limit),
+    readSmallSet: (t, set, order, part) => briefly(search.readSmallSet(t, set, order, part), order, part.limit),
   };
 }
 

@@ -28,6 +28,8 @@ export interface SearchStatements<R = FoundJobRow> extends TextFunctions, BatchL
    * scattered across the table.
    */
   readonly maxSmallSetSize: number;
+  /** A value that is equal only for identical texts under any collation, and is quick to sort. */
+  digest(column: Raw): Statement;
   /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
   /**

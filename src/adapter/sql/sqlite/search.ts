@@ -26,6 +26,7 @@ export const sqliteSearch: SearchStatements = {
 
     return sql`lower(${column}) glob ${`*${parts.join('')}*`}`;
   },
+  digest: column => sql`${column}`,
   scopeHashes,
   isInBatchOf: (t, ownerId) => isInBatchOf(t, dependenciesBy, ownerId),
   membersOf: (t, batches) => ({

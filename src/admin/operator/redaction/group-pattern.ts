@@ -1,4 +1,6 @@
 import type { DeadLetterGroup } from '../../../index.ts';
+import { groupPattern } from '../../../core/input/error-pattern.ts';
+import { errorOf } from '../../dead-letter-groups.ts';
 import type { RedactOptions } from './options.ts';
 import { createRedactor } from './secrets.ts';
 
@@ -11,5 +13,6 @@ export function maskedPattern(group: DeadLetterGroup, options: RedactOptions): s
 }
 
 export function patternWith(group: DeadLetterGroup, mask: (text: string) => string): string | null {
-  return group.patternAfter?.(mask) ?? (group.pattern && mask(group.pattern));
+  const error = group.members ? errorOf(group.members[0]!) : null;
+  return error ? groupPattern(mask(error), mask) : group.pattern && mask(group.pattern);
 }
