@@ -12,7 +12,7 @@ import type { BulkName } from './components/job/bulk-buttons.ts';
 import { BadRequestError, invalidValue } from './http/http-errors.ts';
 import type { Context } from './pages/page.ts';
 import { jobListOf, type JobList } from './queries/job-list.ts';
-import { deadLetterFilter, type ListFilter } from './queries/list-filter.ts';
+import { deadLetterFilter, type ListFilter } from '../admin/operator/queries/list-filter.ts';
 import { findJobs, maxSelection } from './search/find-jobs.ts';
 
 /** The target of a bulk action: the jobs that match a filter, in one scope or in all. */

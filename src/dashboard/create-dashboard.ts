@@ -45,7 +45,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
     const denied = (text: string) => pageResponse(minimalPage({ title: 'Access denied', text, nonce }), nonce, 403);
     let validAccess: Access | null;
     try {
-      validAccess = checkedAccess(access);
+      validAccess = checkedAccess(access, checked.redact);
     } catch (error) {
       // Omit the invalid value, which may contain arbitrary application data.
       return denied(

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import type { Reader } from '../../admin/operator/shown/shown-to.ts';
 import { listAdvice } from '../../core/input/list-advice.ts';
 import { InvalidOptionError } from '../../index.ts';
 
@@ -16,6 +17,11 @@ export interface DashboardAccess {
   readonly maySignal?: boolean;
   /** Whether the user may run finished jobs again. No value of `may` grants that, because their effects repeat. @default false */
   readonly mayRunAgain?: boolean;
+  /**
+   * Whether the user may read what producers and handlers wrote: payloads, results, error messages, logs, subjects and
+   * keys. Without it, they see ids, states, times, and the class and code of an error. @default true
+   */
+  readonly mayReadPayloads?: boolean;
   /** Whether the user may read the content and the whole errors of messages. It requires `scopes: 'all'`. @default false */
   readonly mayReadMessages?: boolean;
   /**
@@ -28,28 +34,36 @@ export interface DashboardAccess {
 }
 
 /** The validated permissions of one request. Every authorization check goes through this class. */
-export class Access {
+export class Access implements Reader {
   readonly actor: string;
   readonly scopes: 'all' | readonly string[];
   readonly formFields: ReadonlyArray<readonly [string, string]>;
   /** Identifies the rendered page in its forms, so that the server recognizes a form that is submitted twice. */
   requestId: string = randomUUID();
+  readonly redact: Reader['redact'];
+  readonly mayReadPayloads: boolean;
   readonly mayReadMessages: boolean;
   readonly #permissions: ReadonlyArray<Permission | OptIn>;
 
-  constructor({
-    actor,
-    may,
-    maySignal,
-    mayRunAgain,
-    mayReadMessages = false,
-    scopes,
-    formFields = {},
-  }: DashboardAccess) {
+  constructor(
+    {
+      actor,
+      may,
+      maySignal,
+      mayRunAgain,
+      mayReadPayloads = true,
+      mayReadMessages = false,
+      scopes,
+      formFields = {},
+    }: DashboardAccess,
+    redact: Reader['redact'] = 'secrets',
+  ) {
     this.actor = actor;
     this.scopes = scopes;
     this.formFields = Object.entries(formFields);
-    this.mayReadMessages = mayReadMessages;
+    this.redact = redact;
+    this.mayReadPayloads = mayReadPayloads && redact !== 'all';
+    this.mayReadMessages = mayReadMessages && redact !== 'all';
     const granted = may === 'act' ? permissions : may === 'read' ? [] : may;
     this.#permissions = [
       ...granted,
@@ -81,7 +95,7 @@ export class Access {
  *
  * @throws InvalidOptionError if it is malformed, so that a mistake never grants more than intended
  */
-export function checkedAccess(access: DashboardAccess | null | undefined): Access | null {
+export function checkedAccess(access: DashboardAccess | null | undefined, redact: Reader['redact']): Access | null {
   if (access === null || access === undefined) {
     return null;
   }
@@ -95,7 +109,7 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   }
   checkActor(access.actor);
   checkMay(access.may);
-  for (const field of ['maySignal', 'mayRunAgain', 'mayReadMessages'] as const) {
+  for (const field of ['maySignal', 'mayRunAgain', 'mayReadPayloads', 'mayReadMessages'] as const) {
     if (access[field] !== undefined && typeof access[field] !== 'boolean') {
       throw new InvalidOptionError(`access.${field}`, 'be true or false', access[field]);
     }
@@ -103,7 +117,7 @@ export function checkedAccess(access: DashboardAccess | null | undefined): Acces
   checkScopes(access.scopes);
   checkFormFields(access.formFields);
 
-  return Array.isArray(access.scopes) && access.scopes.length === 0 ? null : new Access(access);
+  return Array.isArray(access.scopes) && access.scopes.length === 0 ? null : new Access(access, redact);
 }
 
 const fields: readonly string[] = [
@@ -113,6 +127,7 @@ const fields: readonly string[] = [
   'formFields',
   'maySignal',
   'mayRunAgain',
+  'mayReadPayloads',
   'mayReadMessages',
 ] satisfies Array<keyof DashboardAccess>;
 

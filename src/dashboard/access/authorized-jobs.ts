@@ -13,8 +13,8 @@ import type {
 } from '../../index.ts';
 import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
 import type { Access } from './access.ts';
-import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
-import { stateCountsIn } from '../queries/state-counts.ts';
+import { deadLetterFilter, type ListFilter } from '../../admin/operator/queries/list-filter.ts';
+import { stateCountsIn } from '../../admin/operator/queries/state-counts.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
 
 /**

@@ -1,7 +1,7 @@
 import type { DeadLetterGroup } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { periodStart, periods, scopeFields, scopeIn, subjectFilter, timeIn } from '../queries/job-list.ts';
-import type { ListFilter } from '../queries/list-filter.ts';
+import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
 import { empty, table } from '../components/elements.ts';

@@ -20,7 +20,7 @@ import { withMaskedCauses } from '../queries/job-errors.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
-import { stateCountsIn } from '../queries/state-counts.ts';
+import { stateCountsIn } from '../../admin/operator/queries/state-counts.ts';
 import { maskingFor, type Context, type Page } from './page.ts';
 
 /** The overview reports the failures of the last day. */

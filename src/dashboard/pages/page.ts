@@ -1,6 +1,7 @@
 import { conversionFor } from '../../core/internal-api/conversions.ts';
 import type { AnyDefinition, JobKey, JobSnapshot } from '../../index.ts';
 import type { Masking } from '../../admin/operator/queries/messages.ts';
+import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import type { Access } from '../access/access.ts';
 import type { Content, Html } from '../html.ts';
 import type { Query } from '../links.ts';
@@ -13,6 +14,8 @@ export interface Context {
   readonly query: URLSearchParams;
   /** The user's permissions. They decide which buttons to show, and are checked again when a form is submitted. */
   readonly access: Access;
+  /** Everything that the user may read. */
+  readonly shown: ShownJobs;
   /** The jobs API, restricted to the scopes (such as tenants) that the user may see. */
   readonly authorized: AuthorizedJobs;
   readonly options: CheckedOptions;

@@ -1,7 +1,7 @@
 import { parseIsoTimestamp } from '../../core/input/parse-time.ts';
 import { failureReasons, type JobFilter, type JobKey, type JobOrder, type JobState } from '../../index.ts';
 import type { Query } from '../links.ts';
-import type { ListFilter } from './list-filter.ts';
+import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import type { Context } from '../pages/page.ts';
 import { unquoted } from '../search/quoting.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';

@@ -1,6 +1,6 @@
 import type { JobOrder, JobPage, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
-import type { ListFilter } from '../queries/list-filter.ts';
+import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { candidatesFor, type Candidate } from './candidate.ts';
 import type { Excerpt } from './excerpts.ts';

@@ -1,7 +1,7 @@
 import { textMatcher } from '../../core/input/search.ts';
 import { jsonContains, type JsonCondition } from '../../core/internal-api/keys.ts';
 import type { CheckedOptions } from '../options.ts';
-import type { ListFilter } from '../queries/list-filter.ts';
+import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import type { DisplayedJob } from '../../admin/operator/redaction/displayed-job.ts';
 import { valuesIn } from '../../admin/operator/redaction/json-text.ts';
 import { withoutSecrets } from '../../admin/operator/redaction/secrets.ts';

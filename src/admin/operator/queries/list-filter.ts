@@ -1,4 +1,4 @@
-import type { JobFilter } from '../../index.ts';
+import type { JobFilter } from '../../../index.ts';
 
 /** A job filter without the scope. `group` is the id of a group from `deadLetters.groups()`. */
 export type ListFilter = Omit<JobFilter, 'scope'> & { readonly group?: string };

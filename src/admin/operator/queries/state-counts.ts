@@ -1,4 +1,4 @@
-import type { Admin, JobFilter, StateCounts } from '../../index.ts';
+import type { Admin, JobFilter, StateCounts } from '../../../index.ts';
 
 type CountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names'>;
 

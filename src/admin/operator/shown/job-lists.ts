@@ -1,0 +1,67 @@
+import { timeLimited } from '../../../core/internal-api/keys.ts';
+import { InvalidOptionError, type BoundedCount, type JobPage, type PageOptions } from '../../../index.ts';
+import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
+import { shownJobs, type ShownJob } from './job-values.ts';
+import type { Reader, Source } from './reader.ts';
+
+export interface ShownPage extends JobPage {
+  readonly jobs: readonly ShownJob[];
+}
+
+/**
+ * Limits a filter to the fields that the reader may see. Every list, count, group and bulk action passes it, because
+ * the number of matches would reveal a hidden text too.
+ *
+ * @throws InvalidOptionError
+ */
+export function allowedFilter<Filter extends ListFilter>({ mayReadPayloads }: Reader, filter: Filter): Filter {
+  if (mayReadPayloads) {
+    return filter;
+  }
+
+  const hidden = (['subject', 'metadata'] as const).find(field => filter[field] !== undefined);
+  if (hidden !== undefined) {
+    const message = `Filtering by ${hidden} requires the permission mayReadPayloads.`;
+    throw new InvalidOptionError(hidden, 'be omitted', undefined, { message });
+  }
+  return filter.text === undefined ? filter : { ...filter, textIn: ['id'] };
+}
+
+/** @param scope null: all scopes */
+export async function jobPage(
+  source: Source,
+  scope: string | null,
+  filter: ListFilter,
+  page?: PageOptions,
+): Promise<ShownPage> {
+  const { jobs, next, searchedTo } = await storedPage(source, scope, filter, page);
+  return { jobs: await shownJobs(source, jobs), next, searchedTo };
+}
+
+export function storedPage(source: Source, scope: string | null, given: ListFilter, page?: PageOptions) {
+  const filter = allowedFilter(source.reader, given);
+  if (filter.group !== undefined) {
+    return deadLettersIn(source, scope).list(deadLetterFilter(filter), page);
+  }
+
+  return scope === null ? source.allScopes().admin.list(filter, page) : source.in(scope).list(filter, page);
+}
+
+/** The limit for counting the jobs of a dead-letter group (failed jobs with the same kind of error). */
+const maxGroupCount = 1000;
+
+/** Counts the matching jobs, up to 10,000, or up to `maxGroupCount` with a `group` filter. */
+export async function jobCount(source: Source, scope: string | null, given: ListFilter): Promise<BoundedCount> {
+  const filter = allowedFilter(source.reader, given);
+  if (filter.group !== undefined) {
+    const options = { limit: maxGroupCount, preview: true, [timeLimited]: true };
+    const { affected } = await deadLettersIn(source, scope).resurrect(deadLetterFilter(filter), options);
+    return { count: affected, isMore: affected === maxGroupCount };
+  }
+
+  return source.for(scope).admin.count({ ...filter, ...(scope !== null && { scope }) });
+}
+
+function deadLettersIn(source: Source, scope: string | null) {
+  return (scope === null ? source.allScopes() : source.in(scope)).deadLetters;
+}

@@ -1,0 +1,168 @@
+import { slicesOf } from '../../../core/basics/slices.ts';
+import { errorKind } from '../../../core/input/error-kind.ts';
+import { listedName } from '../../../core/job/steps.ts';
+import type { JobDetails, JobKey } from '../../../index.ts';
+import { nullIfTooSlow } from '../queries/too-slow.ts';
+import { tokensOf, valuesIn } from '../redaction/json-text.ts';
+import { mask } from '../redaction/quoted-values.ts';
+import { createRedactor, isSecretKey, redacted } from '../redaction/secrets.ts';
+import type { Reader, Source } from './reader.ts';
+
+/** How the texts of one job appear to one reader. */
+export interface JobMask {
+  /** Whether it hides every text. */
+  readonly isRestricted: boolean;
+  /** The submitted payload, as JSON. */
+  readonly payload: string;
+  readonly repairedPayload: string | null;
+  readonly text: (text: string) => string;
+  /** A stored error, or its first line. A restricted mask leaves its class and code. */
+  readonly error: (error: string) => string;
+  readonly subject: (subject: string) => string;
+  readonly stepName: (name: string) => string;
+  /** JSON that a handler has returned, or null if all of it is hidden. @param key the name under which it is stored */
+  readonly value: (json: string, key?: string) => string | null;
+}
+
+export const hiddenPayload = '"‹hidden payload›"';
+
+/** For a reader without `mayReadPayloads`, and for a job whose payloads aren't known. */
+export const restrictedMask: JobMask = {
+  isRestricted: true,
+  payload: hiddenPayload,
+  repairedPayload: null,
+  text: () => mask,
+  error: error => errorKind(error).text,
+  subject: () => mask,
+  stepName: listedName,
+  value: () => null,
+};
+
+/** Masks by the hidden values of both payloads, because the attempts before an edit ran with the original. */
+export function maskOf(reader: Reader, job: JobDetails): JobMask {
+  if (!reader.mayReadPayloads) {
+    return restrictedMask;
+  }
+
+  const original = redacted(job.payload, reader.redact, job);
+  const repaired = job.repairedPayload === null ? null : redacted(job.repairedPayload, reader.redact, job);
+  const secrets = [...original.hidden.values(), ...(repaired?.hidden.values() ?? [])];
+  const text = createRedactor(reader, secrets);
+
+  return {
+    ...textMask(text),
+    payload: original.text,
+    repairedPayload: repaired?.text ?? null,
+    subject: subject => {
+      // `password-reset:42` reads like a labelled secret, unless the payload shows its `42`. Only the original counts,
+      // or a user could test guesses by editing them in.
+      let words: ReadonlySet<string> | undefined;
+      const isShown = (word: string) => (words ??= wordsOf(original.text)).has(word);
+      return createRedactor(reader, secrets, rest => isShown(rest) || rest.split(':').every(isShown))(subject);
+    },
+    value: valueMask(reader, job, secrets, text),
+  };
+}
+
+/** For texts that belong to no stored job, and so have no payload whose secrets they could repeat. */
+export function plainMask(reader: Reader): JobMask {
+  return reader.mayReadPayloads ? textMask(createRedactor(reader, [])) : restrictedMask;
+}
+
+function textMask(text: (text: string) => string): JobMask {
+  // A handler may build a step's suffix from the payload. The rest of the name comes from the definition.
+  const stepName = (name: string) => name.replace(/(?<=:).*/s, suffix => text(suffix));
+  return { ...restrictedMask, isRestricted: false, text, error: text, subject: text, stepName };
+}
+
+/** A list reads the payloads of a job only up to this size, which keeps a page of 50 jobs below 5 MB. */
+const maxListedBytes = 100_000;
+const jobsPerRead = 100;
+
+/**
+ * Reads the payloads of a page's jobs in one statement. A job whose payloads are too large gets the restricted mask.
+ *
+ * @param ifDeleted the mask of a job that doesn't exist
+ */
+export async function masksOf(
+  source: Source,
+  keys: readonly JobKey[],
+  ifDeleted = restrictedMask,
+): Promise<(key: JobKey) => JobMask> {
+  const { reader } = source;
+  if (!reader.mayReadPayloads || reader.redact === 'none') {
+    const same = plainMask(reader);
+    return () => same;
+  }
+
+  const masks = new Map<string, JobMask>();
+  const distinct = new Map(keys.filter(({ scope }) => source.maySee(scope)).map(key => [nameOf(key), key]));
+  for (const slice of slicesOf([...distinct.values()], jobsPerRead)) {
+    const jobs = await nullIfTooSlow(source.unfiltered().admin.detailsOfAll(slice));
+    if (jobs === null) return () => restrictedMask;
+    for (const job of jobs) masks.set(nameOf(job), job.payload.length > maxListedBytes ? restrictedMask : maskOf(reader, job));
+  }
+
+  return key => masks.get(nameOf(key)) ?? ifDeleted;
+}
+
+function nameOf({ scope, id }: JobKey): string {
+  return JSON.stringify([scope, id]);
+}
+
+/** What a subject may be built from: the strings and numbers of a payload, and the `user` of a key `user` or `userId`. */
+function wordsOf(json: string): ReadonlySet<string> {
+  const words = new Set<string>();
+  for (const { key, start, end } of valuesIn(json)) {
+    const text = json.slice(start, end);
+    if (/^["\d-]/.test(text)) words.add(text.startsWith('"') ? (JSON.parse(text) as string) : text);
+    if (key !== null) words.add(key.replace(/(?:Id|_id)$/, ''));
+  }
+
+  return words;
+}
+
+/** Each value of a result is searched for each secret of the payload. More pairs than this would take seconds. */
+const maxPairs = 5_000_000;
+
+/**
+ * Masks JSON like a payload, and its other keys and values like an error, because a handler may return a secret of the
+ * payload anywhere. All calls of the returned function share `maxPairs`.
+ */
+function valueMask(
+  { redact }: Reader,
+  job: JobDetails,
+  secrets: readonly string[],
+  maskText: (text: string) => string,
+): JobMask['value'] {
+  // A comma precedes each further value of a hidden array or object.
+  const secretCount = secrets.reduce((sum, stored) => sum + stored.split(',').length, 0);
+  let pairsLeft = maxPairs;
+
+  return (json, key = '') => {
+    if (redact !== 'none' && isSecretKey(key)) {
+      return null;
+    }
+
+    const { text } = redacted(json, redact, job);
+    const scalars = [...tokensOf(text)].filter(token => /^["\d-]/.test(token.text));
+    if (text.trim() === hiddenPayload || scalars.length * secretCount > pairsLeft) {
+      return null;
+    }
+    pairsLeft -= scalars.length * secretCount;
+
+    const parts: string[] = [];
+    let offset = 0;
+    for (const { start, text: token } of scalars) {
+      const value = token.startsWith('"') ? (JSON.parse(token) as string) : token;
+      // After a label, as in `x-access-token:`, only the first word of a URL's placeholder would be replaced.
+      const masked = maskText(value.replace(/‹hidden password[^‹›]*›\d*/g, mask));
+      if (masked !== value) {
+        parts.push(text.slice(offset, start), JSON.stringify(masked));
+        offset = start + token.length;
+      }
+    }
+
+    return parts.join('') + text.slice(offset);
+  };
+}

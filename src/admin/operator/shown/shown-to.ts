@@ -1,0 +1,60 @@
+import type { AuditFilter, JobKey, JobSnapshot, PageOptions } from '../../../index.ts';
+import type { MessagePageOptions } from '../../message-lists.ts';
+import type { DashboardJobs } from '../dashboard-jobs.ts';
+import type { ListFilter } from '../queries/list-filter.ts';
+import { stateCountsIn } from '../queries/state-counts.ts';
+import { auditPage } from './audit.ts';
+import { jobCount, jobPage } from './job-lists.ts';
+import { maskOf } from './job-mask.ts';
+import { jobReport, type ReportOptions } from './job-report.ts';
+import { shownDetails, shownJobs } from './job-values.ts';
+import { Source, type Reader } from './reader.ts';
+
+export type { ShownAuditEntry } from './audit.ts';
+export type { ShownPage } from './job-lists.ts';
+export type { JobReport, ShownFamily, ShownLog, ShownWhy } from './job-report.ts';
+export type { ShownAttempt, ShownDetails, ShownJob, ShownStep } from './job-values.ts';
+export type { Reader } from './reader.ts';
+
+export type ShownJobs = ReturnType<typeof shownTo>;
+
+/**
+ * The only API through which the dashboard and the CLI read. It applies the reader's scopes and permissions, and then
+ * masks what remains. A `scope` of null means all scopes.
+ *
+ * Its calls throw `ScopeError` for a scope that isn't the reader's.
+ */
+export function shownTo(given: Reader, jobs: DashboardJobs) {
+  const isAllHidden = given.redact === 'all';
+  const reader: Reader = {
+    redact: given.redact,
+    scopes: given.scopes,
+    mayReadPayloads: given.mayReadPayloads && !isAllHidden,
+    mayReadMessages: given.mayReadMessages && !isAllHidden,
+  };
+  const source = new Source(reader, jobs);
+
+  return {
+    reader,
+    /** A job with its payloads and result; null if there is none. */
+    get: async ({ scope, id }: JobKey) => {
+      const job = await source.in(scope).get(id, { payload: true });
+      return job && shownDetails(job, maskOf(reader, job));
+    },
+    report: (key: JobKey, options?: ReportOptions) => jobReport(source, key, options),
+    /** The jobs with this id in all of the reader's scopes, newest first. */
+    find: async (id: string) => {
+      const found = await jobs.admin.find(id);
+      return shownJobs(source, found.filter(({ scope }) => source.maySee(scope))); // prettier-ignore
+    },
+    list: (scope: string | null, filter: ListFilter, page?: PageOptions) => jobPage(source, scope, filter, page),
+    /** Masks the jobs that another call has returned, such as an event or the answer of an action. */
+    rows: (stored: readonly JobSnapshot[]) => shownJobs(source, stored),
+    count: (scope: string | null, filter: ListFilter) => jobCount(source, scope, filter),
+    /** The number of jobs in each state, within the filter's queues and names. */
+    countByState: (scope: string | null, { queues, names }: ListFilter, now: Date) => {
+      return stateCountsIn(source.for(scope).admin, { ...(scope !== null && { scope }), queues, names }, now);
+    },
+    audit: (filter: AuditFilter, page?: MessagePageOptions) => auditPage(source, filter, page),
+  };
+}
