@@ -1,3 +1,4 @@
+import { shownTo, type Reader } from '../admin/operator/shown/shown-to.ts';
 import {
   ConnectionTimeoutError,
   InvalidOptionError,
@@ -52,6 +53,9 @@ export async function run(argv: readonly string[], terminal: Terminal, connect: 
   }
 }
 
+/** Whoever can run the CLI has the database's credentials, so masks only keep secrets out of terminals and logs. */
+const reader: Reader = { redact: 'secrets', scopes: 'all', mayReadPayloads: true, mayReadMessages: true };
+
 async function runCommand(
   { command, args, values }: Parsed & { readonly command: Command },
   terminal: Terminal,
@@ -70,7 +74,11 @@ async function runCommand(
   try {
     const connected = await open(command.isReadOnly);
     const invocation = { ...connected, ...printers, args, values, terminal, isJson: values.has('json') };
-    return await command.run({ ...invocation, connectWritable: () => open(false) });
+    return await command.run({
+      ...invocation,
+      shown: shownTo(reader, connected.jobs),
+      connectWritable: () => open(false),
+    });
   } finally {
     await Promise.all(opened.map(({ close }) => close()));
   }

@@ -1,3 +1,4 @@
+import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { usageError, type ExitCode } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import type { Connected } from '../orm/connect.ts';
@@ -21,6 +22,8 @@ export interface Command {
 
 /** What a command's `run` receives: its parsed arguments, the open database connection and the output streams. */
 export interface Invocation extends Connected {
+  /** The only way to read jobs and messages, so that a command masks as the dashboard does. */
+  readonly shown: ShownJobs;
   readonly args: readonly string[];
   readonly values: OptionValues;
   readonly terminal: Terminal;
