@@ -10,10 +10,15 @@ import { defineJob, jobEntities, Jobs, type Submission } from '../../src/index.t
 
 export const note = defineJob<unknown>()({ name: 'note' });
 
-/** A dashboard for one test. No executor runs, so only the test changes the data. */
+/**
+ * A dashboard for one test. No executor runs, so only the test changes the data.
+ *
+ * @param delay holds back a response, after its request has taken effect
+ */
 export async function openEmptySite(
   test: TestContext,
   access: Partial<DashboardAccess> = {},
+  delay?: (request: http.IncomingMessage) => Promise<void>,
 ): Promise<{ address: string; jobs: Jobs; orm: MikroORM }> {
   const orm = await MikroORM.init({
     dbName: ':memory:',
@@ -29,6 +34,10 @@ export async function openEmptySite(
 
   const dashboard = createDashboard({ jobs, definitions: [note] });
   const server = http.createServer((request, response) => {
+    if (delay !== undefined) {
+      const end = response.end.bind(response);
+      response.end = (body?: unknown) => (void delay(request).then(() => end(body)), response);
+    }
     void dashboard.node(request, response, {
       actor: 'ann',
       may: 'act',

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { note, openEmptySite, start } from './empty-site.ts';
+import { looksIn, stopClock } from './looks.mjs';
 import { options, visit } from './visit.mjs';
 
 const minute = 60_000;
@@ -165,7 +166,7 @@ live('what an action answered goes away when the job has moved on', async ({ pag
 
   await looksAfter(page, 5000);
 
-  assert.equal(await page.getByText('The job was requeued').count(), 0);
+  assert.equal(await page.getByText('The job was requeued').isVisible(), false);
 });
 
 /** A test that begins on the page of the waiting job `first`. */
@@ -177,9 +178,7 @@ function live(title, use, context) {
     await visit(
       address,
       async (page, open) => {
-        await page.clock.install({ time: 0 });
-        await page.clock.pauseAt(new Date());
-        await page.addInitScript(recordLooks);
+        await stopClock(page);
         await open('page=job&scope=&id=first');
         await use({ page, open, jobs });
       },
@@ -188,32 +187,9 @@ function live(title, use, context) {
   });
 }
 
-/**
- * Runs in the page, where "nothing was fetched" is known without waiting. The body is read beforehand, so that the
- * script has dealt with an answer in the same task in which its promise settles.
- */
-function recordLooks() {
-  const { fetch } = window;
-  window.looks = [];
-  window.fetch = (...args) => {
-    const look = fetch(...args).then(async response => {
-      const text = await response.text();
-      return Object.assign(response, { text: async () => text });
-    });
-    window.looks.push(look);
-    return look;
-  };
-}
-
 async function looksAfter(page, ms) {
   assert.equal(await looksIn(page, ms - 1), 0, `it looks before ${ms} ms`);
   assert.equal(await looksIn(page, 1), 1, `it doesn't look after ${ms} ms`);
-}
-
-/** Lets time pass, and counts the requests since the last call. */
-async function looksIn(page, ms) {
-  await page.clock.runFor(ms);
-  return page.evaluate(async () => (await Promise.allSettled(window.looks.splice(0))).length);
 }
 
 /** A headless browser treats all of its tabs as visible. */

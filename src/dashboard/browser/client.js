@@ -42,6 +42,7 @@
   // Auto-refresh
 
   const openedAt = new Date().toISOString();
+  const intervalMs = Number(root.dataset.refresh) * 1000;
   const idleTimeoutMs = 30 * 60_000;
   const maxBackoffMs = 60_000;
   let lastActivityAt = Date.now();
@@ -53,42 +54,142 @@
     const selection = getSelection();
     return (
       region.contains(document.activeElement) ||
+      region.matches(':active') ||
       region.querySelector('details[open], :popover-open') !== null ||
       (selection !== null && !selection.isCollapsed && selection.containsNode(region, true))
     );
   }
 
   function updateLiveRegions(fresh) {
-    const regions = new Map(find('[data-live]', fresh).map(region => [region.dataset.live, region]));
-    for (const region of find('[data-live]')) {
-      const next = regions.get(region.dataset.live);
-      // A region inside another one has been replaced with it.
-      if (next === undefined || !region.isConnected || isInUse(region)) continue;
+    const regionsIn = page => new Map(find('[data-live]', page).map(region => [region.dataset.live, region]));
+    const [shown, latest] = [regionsIn(document), regionsIn(fresh)];
+    const headline = name => shown.get(name)?.querySelector('.state, .button')?.textContent;
+    const [state, news] = ['state', 'news'].map(headline);
 
-      const before = region.querySelector('.state, .button')?.textContent;
-      const selected = find(':checked', region).map(box => box.value);
-      showTimes(next);
-      for (const box of find('[type=checkbox]', next)) box.checked ||= selected.includes(box.value);
-      const logPosition = region.querySelector('.log')?.scrollTop;
-      region.replaceChildren(...next.childNodes);
-      region.querySelector('.log')?.scrollTo({ top: logPosition });
-      const after = region.querySelector('.state, .button')?.textContent;
-      // The job's state has changed, so the notice of the last action is outdated.
-      if (region.dataset.live === 'state' && after !== before) find('main > .notice')[0]?.remove();
-      if (['state', 'news'].includes(region.dataset.live) && after && after !== before) announce(after);
+    const pairs = [...shown].map(([name, region]) => [region, latest.get(name)]).filter(([, next]) => next);
+    const free = pairs.filter(([region]) => !isInUse(region));
+    const refused = tryReplacing(free) ? [] : free.filter(pair => !tryReplacing([pair]));
+    const held = [...pairs.filter(pair => !free.includes(pair)), ...refused];
+    // The rows of the job list are regions, so those that came or went have no counterpart.
+    const hasOtherRows = pairs.length < Math.max(shown.size, latest.size);
+    showRefreshLink(hasOtherRows || held.some(([region, next]) => gistOf(region) !== gistOf(next)));
+
+    if (headline('news') && headline('news') !== news) announce(headline('news'));
+    if (headline('state') !== state) {
+      announce(headline('state'));
+      removeOutdatedNotice();
     }
-    addCopyButtons();
-    showSelection();
-    if (find('[data-live^="job "]').some(row => !regions.has(row.dataset.live))) showListChangedLink();
   }
 
-  /** Rows that have left the list stay until the user refreshes, so that the rows being read don't shift. */
-  function showListChangedLink() {
-    const news = find('[data-live=news]')[0];
-    if (!news || news.querySelector('a')) return;
-    const link = Object.assign(document.createElement('a'), { className: 'button', href: location.href });
-    link.textContent = 'List changed · Refresh';
-    news.append(link);
+  /** Exchanges the content of each pair, so that a second exchange restores the page. */
+  function tryReplacing(pairs) {
+    return tryChange(() => {
+      for (const [region, other] of pairs) {
+        const selected = find(':checked', region).map(box => box.value);
+        const logPosition = region.querySelector('.log')?.scrollTop;
+        const nodes = [...region.childNodes];
+        region.replaceChildren(...other.childNodes);
+        other.replaceChildren(...nodes);
+        showTimes(region);
+        for (const box of find('[type=checkbox]', region)) box.checked ||= selected.includes(box.value);
+        region.querySelector('.log')?.scrollTo({ top: logPosition });
+      }
+      addCopyButtons();
+      showSelection();
+    });
+  }
+
+  function removeOutdatedNotice() {
+    const notice = find('main > .notice')[0];
+    if (notice && !tryChange(() => notice.toggleAttribute('hidden'))) notice.style.visibility = 'hidden';
+  }
+
+  /**
+   * Makes a change, and takes it back if it could misdirect a click: it has moved a control of the row under the
+   * pointer, or has put an action where another control was. The second test ignores the pointer, which may still be
+   * on its way, or be a finger. Both run before the browser paints.
+   *
+   * @param toggle makes the change, and undoes it when it is called again
+   */
+  function tryChange(toggle) {
+    const [before, left, top] = [visibleControls(), scrollX, scrollY];
+    toggle();
+    const after = visibleControls();
+    const isIn = (controls, { target, box }) =>
+      controls.some(other => other.target === target && Math.hypot(other.box.x - box.x, other.box.y - box.y) < 2);
+    const isSafe =
+      before.every(control => !control.isPointedAt || isIn(after, control)) &&
+      after.every(next => !next.isAction || isIn(before, next) || !before.some(old => isMistakable(next, old)));
+    if (!isSafe) {
+      toggle();
+      if (scrollY !== top) scrollTo(left, top);
+    }
+    return isSafe;
+  }
+
+  /** A dropdown beside the heading acts on the page's own item and asks first, so another label is warning enough. */
+  function isMistakable(next, old) {
+    const [a, b] = [next.box, old.box];
+    const overlaps = a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+    return overlaps && next.target !== old.target && (!next.asksFirst || next.label === old.label);
+  }
+
+  const actions = '[method=post] button, .drop > summary, .pick input, td .button';
+
+  function visibleControls() {
+    return find('main :is(a, button, summary, input, textarea):not(.news *, details:not([open]) > :not(summary) *)')
+      .map(element => ({ element, box: element.getBoundingClientRect() }))
+      .filter(({ box }) => box.height > 0 && box.bottom > 0 && box.top < innerHeight)
+      .map(({ element, box }) => ({
+        box,
+        label: element.textContent,
+        target: targetOf(element),
+        isAction: element.matches(actions),
+        asksFirst: element.matches('.tools summary'),
+        isPointedAt: element.matches(`${actions}, td.main a`) && isUnderPointer(element.closest('tr') ?? element),
+      }));
+  }
+
+  // An element loses `:hover` when a change is tried and taken back.
+  let pointer = null;
+  for (const type of ['pointerover', 'pointermove']) addEventListener(type, event => (pointer = event));
+  root.addEventListener('pointerleave', () => (pointer = null));
+
+  function isUnderPointer(element) {
+    const { left, right, top, bottom } = element.getBoundingClientRect();
+    return pointer !== null && pointer.x >= left && pointer.x <= right && pointer.y >= top && pointer.y <= bottom;
+  }
+
+  /**
+   * What a control does, and to which item. Each rendering has its own request id, id for a copy, and perhaps CSRF
+   * token. The application's fields precede the request id.
+   */
+  function targetOf(control) {
+    if (control.matches('a, input')) return control.getAttribute('href') ?? control.value;
+
+    const owner = control.form ?? control.parentElement;
+    const fields = find('[type=hidden][name=action], [name=request] ~ [type=hidden]:not([name=copy])', owner);
+    return JSON.stringify([control.textContent, owner.getAttribute('action'), ...fields.map(field => field.value)]);
+  }
+
+  /** What a region says and offers, apart from the times and from what this script has added. */
+  function gistOf(region) {
+    const copy = region.cloneNode(true);
+    for (const element of find('time, .copy, [data-count]', copy)) element.remove();
+    return [copy.textContent, ...find('[method=post] button', copy).map(targetOf)].join();
+  }
+
+  function showRefreshLink(isOutdated) {
+    const link = find('.outdated a')[0];
+    if (isOutdated && link.hidden) announce(link.textContent);
+    link.hidden = !isOutdated;
+  }
+
+  function addRefreshLink() {
+    const container = Object.assign(document.createElement('p'), { className: 'news outdated' });
+    const link = { className: 'button', href: location.search || '?', textContent: 'Page changed · Refresh' };
+    container.append(Object.assign(document.createElement('a'), link, { hidden: true }));
+    find('main')[0].append(container);
   }
 
   function announce(text) {
@@ -103,7 +204,7 @@
   }
 
   async function poll() {
-    if (document.hidden) return;
+    if (document.hidden || intervalMs === 0) return;
     if (Date.now() - lastActivityAt > idleTimeoutMs) {
       const button = Object.assign(document.createElement('button'), {
         className: 'button quiet',
@@ -121,6 +222,8 @@
       }
       if (response.status === 404) return showPollingStatus('This item no longer exists.');
       if (!response.ok) throw new Error(String(response.status));
+      // An error page has none of the regions. A URL with a fragment would only scroll.
+      if ('failed' in root.dataset) return location.replace(location.pathname + location.search);
       updateLiveRegions(new DOMParser().parseFromString(await response.text(), 'text/html'));
       failures = 0;
       showPollingStatus('');
@@ -133,7 +236,6 @@
 
   function schedulePoll() {
     clearTimeout(timer);
-    const intervalMs = Number(root.dataset.refresh) * 1000;
     if (intervalMs > 0) timer = setTimeout(poll, Math.min(maxBackoffMs, intervalMs * 2 ** failures));
   }
 
@@ -207,12 +309,54 @@
 
     // Remove the action's result from the URL, so that a reload doesn't show its notice again.
     const url = new URL(location.href);
-    for (const name of ['told', 'n', 'left', 'opened']) url.searchParams.delete(name);
+    for (const name of ['told', 'again', 'n', 'left', 'opened']) url.searchParams.delete(name);
     // The server may have chosen the view, and must not choose another one for an auto-refresh.
     const view = find('[data-view]')[0]?.dataset.view;
     if (view) url.searchParams.set('view', view);
-    history.replaceState(null, '', url);
+    history.replaceState(isRevisit ? history.state : null, '', url);
+    addRefreshLink();
   });
+
+  // Repeated requests
+
+  const isRevisit = performance.getEntriesByType('navigation')[0]?.type === 'back_forward';
+
+  // Back and live updates render new request ids. A history entry keeps the first that it has sent, until a reload.
+  document.addEventListener('formdata', ({ formData }) => {
+    if (!formData.has('request')) return;
+    if (history.state?.request) formData.set('request', history.state.request);
+    else history.replaceState({ request: formData.get('request') }, '');
+  });
+
+  const loadedAt = Date.now();
+  const doubleClickMs = 1000;
+
+  /** Stores a click for the next page, and returns the one before it. Null if the browser blocks storage. */
+  function exchangeLastClick(click) {
+    try {
+      const last = JSON.parse(sessionStorage.getItem(storageKey('click')));
+      sessionStorage.setItem(storageKey('click'), JSON.stringify(click));
+      return last;
+    } catch {
+      return null;
+    }
+  }
+
+  // The second click of a slow double click arrives on the next page, which may have Resume where Pause was.
+  const openingClick = exchangeLastClick(null);
+  addEventListener(
+    'click',
+    event => {
+      // The keyboard's clicks have no count.
+      if (event.detail === 0) return;
+      const click = { x: event.clientX, y: event.clientY, acts: event.target.closest('[method=post] button') !== null };
+      const isEarly = openingClick !== null && !isRevisit && Date.now() - loadedAt < doubleClickMs;
+      const isSecond = isEarly && Math.hypot(click.x - openingClick.x, click.y - openingClick.y) < 12;
+      if (isSecond && (click.acts || openingClick.acts)) event.preventDefault();
+      else exchangeLastClick(click);
+    },
+    { capture: true },
+  );
 
   document.addEventListener('submit', ({ target }) => {
     if (target.method !== 'get') return;
