@@ -85,17 +85,20 @@ forEachDriver(driver => {
     expect(await statesOf('charge', 'receipt', 'report', 'mail')).toEqual(['succeeded', 'queued', 'awaiting', 'cancelled']);
   });
 
-  test('a bulk retry also requeues the children, whether or not they match the filter', async () => {
+  test('a bulk retry and its preview count the children that it requeues, whether or not they match the filter', async () => {
     await aFailedOrder('a-');
     await aFailedOrder('b-');
 
-    const retry = (includeCancelled: boolean) => {
-      return jobs().deadLetters.retry({ includeCancelled, reasons: ['timeout', 'cancelled_by_parent'] }, { limit: 9 });
+    const retry = (includeCancelled: boolean, preview = false) => {
+      const filter = { includeCancelled, reasons: ['timeout', 'cancelled_by_parent'] } as const;
+      return jobs().deadLetters.retry(filter, { limit: 9, preview });
     };
-    expect(await retry(false)).toEqual({ matched: 2, affected: 2 });
+    expect(await retry(false, true)).toEqual({ matched: 2, affected: 2, dependents: 4 });
+    expect(await retry(false)).toEqual({ matched: 2, affected: 2, dependents: 4 });
     expect(await statesOf('a-charge', 'a-receipt', 'a-report', 'b-report')).toEqual(['queued', ...Array(3).fill('awaiting')]);
 
     await aFailedOrder('c-');
+    expect(await retry(true, true)).toEqual({ matched: 3, affected: 3 });
     expect(await retry(true)).toEqual({ matched: 3, affected: 3 });
     expect(await statesOf('c-charge', 'c-receipt', 'c-report', 'c-mail')).toEqual(['queued', 'awaiting', 'awaiting', 'cancelled']);
   });

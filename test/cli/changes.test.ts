@@ -44,6 +44,7 @@ test('a confirmed retry by filter grants new attempts, and counts the dependent 
   const { code, out } = await new Operator(on, { answers: ['y', 'shop'] }).types('retry', '--name', 'mail.send', '--database', 'shop'); // prettier-ignore
 
   expect([code, out.split('\n').at(-2)]).toEqual([0, '3 jobs queued, and 1 dependent job requeued.']);
+  expect(out).toContain('Up to 1 dependent job would be requeued too.');
   expect([await stateOf('a'), await stateOf('child')]).toEqual(['queued', 'awaiting']);
 });
 

@@ -2,7 +2,7 @@ import type { JobState } from '../../core/job/states.ts';
 import { isMergeableRow } from './dedupe.ts';
 import type { JobKeyRow, RowKey } from './job-row.ts';
 import { Columns, Raw, sql, values, type Statement } from './statement.ts';
-import { columnsOf, type CountRow, type Flag, type TableRows } from './table-rows.ts';
+import { columnsOf, type Flag, type TableRows } from './table-rows.ts';
 import type { Tables } from './tables.ts';
 
 type Dependency = readonly [scopeHash: string, jobId: string, parentId: string];
@@ -97,26 +97,16 @@ export function cancelledChildren(t: Tables, children: Statement, currentRead?: 
     }>`select job_id as id from (${children} ${currentRead}) c where not ${isBatch('c.job_id')} order by job_id`;
   }
 
-  return sql<{ id: string }>`${selectCancelled(t, children, sql`c.scope_hash, c.id`)} order by c.scope_hash, c.id`;
-}
-
-export function countCancelledChildren(t: Tables, children: Statement): Statement<CountRow> {
-  return selectCancelled(t, children, sql<CountRow>`count(*) as count`);
-}
-
-/**
- * Excludes explicitly cancelled jobs, which have a different failure reason. A subquery, because with a join and no
- * statistics PostgreSQL reads all jobs of the scope for each child.
- */
-function selectCancelled<R>(t: Tables, children: Statement, columns: Statement<R>) {
-  return sql<R>`
+  // A subquery, because with a join and no statistics PostgreSQL reads all jobs of the scope for each child.
+  return sql<{ id: string }>`
     with candidates(scope_hash, id) as ${t.syntax.materialized} (${children})
-    select ${columns}
+    select c.scope_hash, c.id
     from candidates c
     where (
       select j.state = 'cancelled' and j.failure_reason = 'cancelled_by_parent'
       from ${t.job} j where j.scope_hash = c.scope_hash and j.id = c.id
     )
+    order by c.scope_hash, c.id
   `;
 }
 

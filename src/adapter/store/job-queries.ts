@@ -25,7 +25,7 @@ import { nextTurn } from '../../core/loops/waiting.ts';
 import { problemsField } from '../../core/rules/executor-metadata.ts';
 import { readLogs } from '../sql/attempt-logs.ts';
 import { listByKey } from '../sql/dedupe.ts';
-import { countCancelledChildren, parentsAmong } from '../sql/dependencies.ts';
+import { cancelledChildren, parentsAmong } from '../sql/dependencies.ts';
 import { readExecutorNames } from '../sql/executors.ts';
 import {
   hashedKey,
@@ -165,11 +165,11 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     );
   }
 
-  async cancelledChildren(key: JobKey): Promise<number> {
+  async cancelledChildren(parents: readonly JobKey[]): Promise<JobKey[]> {
     const { read, tables } = this.#session;
-    const [row] = await read(countCancelledChildren(tables, this.#childrenOf(tables, [hashedKey(key)])));
+    const rows = await read(cancelledChildren(tables, this.#childrenOf(tables, parents.map(hashedKey))));
 
-    return Number(row!.count);
+    return rows.map(({ id }) => ({ scope: parents[0]!.scope, id }));
   }
 
   async areParents(keys: readonly JobKey[]): Promise<boolean[]> {

@@ -127,8 +127,10 @@ export interface BulkOptions extends ActorOption {
 /** How many jobs a bulk call examined, and how many of them it changed. */
 export interface BulkAnswer {
   readonly matched: number;
-  /** With `preview`: how many would be changed, ignoring that dependencies may block some. */
+  /** How many of the matching jobs were changed. A `preview` ignores that dependencies may block some. */
   readonly affected: number;
+  /** How many further jobs a retry requeued because their parents were, or at most would. Absent if there are none. */
+  readonly dependents?: number;
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import { keyText, type JobKey } from '../../core/basics/job-key.ts';
+import { slicesOf } from '../../core/basics/slices.ts';
 import type { JobFilter, ListPosition } from '../../core/contracts/job-queries.ts';
 import type { DeferredJob, Descendants } from '../../core/contracts/operator-actions.ts';
 import type { JobLister } from '../../core/contracts/store.ts';
@@ -8,6 +9,8 @@ import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import type { ControlStores } from '../with-stores.ts';
 import {
   bulk,
+  bulkBatch,
+  checkedBulk,
   requeueMany,
   type BulkActor,
   type BulkAnswer,
@@ -31,35 +34,66 @@ export class FamilyRequeue {
   readonly #parts: Parts;
   readonly #requeued = new Set<string>();
   #deferred: DeferredJob[] = [];
+  /** The matching jobs and descendants that were requeued, or that a preview would requeue. */
+  #total = 0;
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
   async run(filter: JobFilter, options: BulkOptions, rules: BulkRules): Promise<BulkAnswer> {
+    const { preview, onProgress } = checkedBulk(options);
+    const how = { ...options, onProgress: (soFar: BulkAnswer) => onProgress?.(this.#withDependents(soFar)) };
     const change: ChangeMany = (keys, onlyIf) => this.#change(keys, onlyIf);
-    let unkeyed: JobKey[] = [];
-    const changeableAmong = (page: JobSnapshot[]) => {
-      // Only jobs with a limit key are listed again, so the others needn't fill the memory of a long call.
-      unkeyed.forEach(key => this.#requeued.delete(keyText(key)));
-      unkeyed = page.filter(({ limitKey }) => limitKey === undefined);
-      return rules.changeableAmong?.(page) ?? page;
+    let passed: JobKey[] = [];
+    const changeableAmong = async (page: JobSnapshot[]) => {
+      // Only a job with a limit key is met again, or a child in a preview. The others needn't fill the memory.
+      passed.forEach(key => this.#requeued.delete(keyText(key)));
+      passed = page.filter(job => (preview ? job.failureReason !== 'cancelled_by_parent' : job.limitKey === undefined));
+      const changeable = await (rules.changeableAmong?.(page) ?? page);
+      if (preview) await this.#notePreviewed(changeable);
+
+      return changeable;
     };
     let answer: BulkAnswer;
     let extra: number;
     try {
-      answer = await bulk(this.#parts.lister, filter, options, change, { ...rules, changeableAmong });
+      answer = await bulk(this.#parts.lister, filter, how, change, { ...rules, changeableAmong });
     } finally {
       // Also after `onProgress` has thrown: the parents no longer match, so a second call wouldn't find these children.
       extra = await this.#finish(filter);
     }
 
-    return { matched: answer.matched + extra, affected: answer.affected + extra };
+    return this.#withDependents({ matched: answer.matched + extra, affected: answer.affected + extra });
+  }
+
+  #withDependents(answer: BulkAnswer): BulkAnswer {
+    return this.#total > answer.affected ? { ...answer, dependents: this.#total - answer.affected } : answer;
+  }
+
+  /** Notes jobs and their cancelled descendants as if they were requeued, each once. */
+  async #notePreviewed(matches: readonly JobKey[]): Promise<void> {
+    const { jobs } = this.#parts;
+    const levels = slicesOf(matches, bulkBatch);
+    for (const level of levels) {
+      const keys = [...new Map(level.map(key => [keyText(key), key])).values()].filter(key => this.#isRemaining(key));
+      this.#note({ children: keys });
+
+      const areParents = await jobs.areParents(keys);
+      const parents = keys.filter((_, index) => areParents[index]);
+      for (const ofScope of Map.groupBy(parents, ({ scope }) => scope).values()) {
+        levels.push(...slicesOf(await jobs.cancelledChildren(ofScope), bulkBatch));
+      }
+    }
+  }
+
+  #isRemaining(key: JobKey): boolean {
+    return !this.#requeued.has(keyText(key));
   }
 
   async #change(keys: readonly ListPosition[], onlyIf: JobFilter): ReturnType<ChangeMany> {
     const { jobs, events, budget, getActor } = this.#parts;
-    const isRemaining = (key: JobKey) => !this.#requeued.has(keyText(key));
+    const isRemaining = (key: JobKey) => this.#isRemaining(key);
     const childless: ListPosition[] = [];
     const requeueChildless = async () => {
       const batch = childless.splice(0).filter(isRemaining);
@@ -77,7 +111,7 @@ export class FamilyRequeue {
         await requeueChildless();
         await this.#requeueDeferred(job.createdAt);
       }
-      if (!areParents[index] || (await jobs.cancelledChildren(key)) === 0) {
+      if (!areParents[index] || (await jobs.cancelledChildren([key])).length === 0) {
         childless.push(job);
         continue;
       }
@@ -86,7 +120,7 @@ export class FamilyRequeue {
       const keyedUntil = Math.min((remaining[index + 1] ?? job).createdAt, this.#deferred[0]?.createdAt ?? Infinity);
       const how = { budget, ...(await getActor()), onlyIf, keyedUntil };
       const family = await requeueWithDescendants(jobs, events, key, how);
-      if (isRequeued(family.answer)) this.#requeued.add(keyText(key));
+      if (isRequeued(family.answer)) this.#note({ children: [key] });
       this.#note(family);
     }
 
@@ -112,7 +146,7 @@ export class FamilyRequeue {
           until,
           changeableAmong: page =>
             page.filter(
-              job => +job.createdAt * 1000 <= (newest.get(job.limitKey!) ?? -1) && !this.#requeued.has(keyText(job)),
+              job => +job.createdAt * 1000 <= (newest.get(job.limitKey!) ?? -1) && this.#isRemaining(job),
             ),
         },
       );
@@ -139,6 +173,7 @@ export class FamilyRequeue {
 
   #note({ children, deferred }: Pick<Descendants, 'deferred'> & { readonly children: readonly JobKey[] }): void {
     children.forEach(key => this.#requeued.add(keyText(key)));
+    this.#total += children.length;
     if (deferred) this.#deferred = this.#deferred.concat(deferred).sort((a, b) => a.createdAt - b.createdAt);
   }
 }

@@ -189,7 +189,7 @@ async function changeMatching(
 
   // From here on, Ctrl+C stops the command between two batches.
   const interrupted = terminal.untilInterrupted();
-  const { count: preview, isMore, skipped, examined } = await previewOf(invocation, change, filter, limit);
+  const { count: preview, isMore, skipped, examined, further, isExact } = await previewOf(invocation, change, filter, limit);
   if (interrupted.aborted) {
     throw notConfirmed('Nothing was changed.');
   }
@@ -199,6 +199,10 @@ async function changeMatching(
     databaseLabel(invocation),
     `: ${subject}${describeFilter(typed, values.text('group'), now)}${preview === 0 && !hasSkipped ? '' : ` ${change.previewText}`}.`,
   );
+  if (further > 0) {
+    const count = formatCount(further, 'dependent job');
+    previewOutput.line(`${isExact ? `Up to ${count}` : 'Their dependent jobs'} would be requeued too.`);
+  }
   if (hasSkipped) {
     const among = examined === null ? '' : ` of the ${change.requeues ? 'oldest' : 'newest'} ${formatNumber(examined)}`;
     previewOutput.line(
@@ -343,6 +347,10 @@ interface Preview {
   readonly skipped: number;
   /** How many jobs were examined to count `skipped`; null if all were. */
   readonly examined: number | null;
+  /** How many dependent jobs would be requeued too. */
+  readonly further: number;
+  /** Whether `further` is about the same jobs as `count`. */
+  readonly isExact: boolean;
 }
 
 /** Counts the jobs that would be changed. Its cost is bounded: `admin.count()` stops at 10,000 jobs. */
@@ -365,7 +373,9 @@ async function previewOf(
 
   const examined = isStopped ? result.matched : null;
 
-  return { count: Math.min(count, limit), isMore: isMore && count < limit, skipped, examined };
+  const dependents = { further: result.dependents ?? 0, isExact: !isStopped && count <= limit };
+
+  return { count: Math.min(count, limit), isMore: isMore && count < limit, skipped, examined, ...dependents };
 }
 
 /** Creates a command that takes ids or the filters of `list`, so it can act on exactly what `list` shows. */

@@ -108,15 +108,15 @@ export const requeueingDependents = group('Bringing jobs back with their childre
     assertHas(await jobOf(on, child), { nextRunAt: notBefore });
   }),
 
-  fact('the children that were cancelled because of a parent are counted while they are', async on => {
+  fact('the children that were cancelled because of a parent are listed while they are', async on => {
     const [first, second] = await aFailedChain(on);
 
-    assert.equal(await on.store.cancelledChildren(first!), 1);
+    assert.deepEqual(await on.store.cancelledChildren([first!]), [{ scope: second!.scope, id: second!.id }]);
     await on.store.retry(first!, {});
     await on.store.retry(second!, {});
-    assert.equal(await on.store.cancelledChildren(first!), 0);
+    assert.deepEqual(await on.store.cancelledChildren([first!]), []);
     await on.store.cancel(second!, {});
-    assert.equal(await on.store.cancelledChildren(first!), 0);
+    assert.deepEqual(await on.store.cancelledChildren([first!]), []);
   }),
 
   fact('of several jobs, those are parents that another one of their scope has waited for', async on => {

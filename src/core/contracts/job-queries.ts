@@ -29,8 +29,8 @@ export interface JobQueries extends LaneQueries, OperatorQueries, AuditQueries, 
    *   rejects
    */
   backlog(late?: AbortSignal): Promise<Backlog[]>;
-  /** Counts the children of a job that are cancelled because of a parent. */
-  cancelledChildren(key: JobKey): Promise<number>;
+  /** The children of up to a few hundred jobs of one scope that are cancelled because of a parent. */
+  cancelledChildren(parents: readonly JobKey[]): Promise<JobKey[]>;
   /**
    * Returns, for up to a few hundred jobs, whether each has children. It saves a `cancelledChildren` call for each job.
    */

@@ -147,7 +147,7 @@ forEachDriver(driver => {
     const answer = await on.jobs.deadLetters.resurrect(withdrawn, { limit: 1, children: true });
 
     expect(requeued).toEqual(['parent', 'other', 'child']);
-    expect(answer).toEqual({ matched: 2, affected: 2 });
+    expect(answer).toEqual({ matched: 2, affected: 2, dependents: 1 });
   });
 
   test('a retry that `onProgress` stops leaves no child of a requeued job cancelled', async () => {

@@ -117,7 +117,7 @@ async function fanOut(jobs: Jobs): Promise<void> {
   await jobs.submit(children);
 
   await store.settle([ended(first!, 'failed')]);
-  expect(await store.cancelledChildren(keyOf(parent))).toBe(count);
+  expect(await store.cancelledChildren([keyOf(parent)])).toHaveLength(count);
   await store.returnFamily(keyOf(parent), { budget: 'rest' });
   await store.settle((await claim(jobs, 'out')).map(attempt => succeeded(attempt)));
   const attempts = await claim(jobs, 'out');
