@@ -18,7 +18,7 @@ test('a queue is paused, limited and resumed, and the audit trail records the ac
 
   expect((await operator.types('pause', 'mail')).out).toContain('✓ mail is paused. 2 queued, 0 running.');
   expect((await operator.types('limit', 'mail', '3')).out).toContain('✓ mail has a concurrency limit of 3.');
-  expect((await operator.types('queues')).out).toMatch(/mail +2 +0 s +0 of 3 +– {2}paused by ann@alpha/);
+  expect((await operator.types('queues')).out).toMatch(/mail +2 +0 s +0 of 3 +– {2}paused, changed by ann@alpha/);
   expect(await operator.types('resume', 'mail', '--json')).toMatchObject({
     code: 0,
     err: 'shop: queue mail would be resumed.\n',

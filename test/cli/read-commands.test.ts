@@ -36,7 +36,7 @@ test('status shows the queue counts', async () => {
 
   const { out } = await operator.types('status');
 
-  expect(out).toMatch(/mail +2 +4 min +– +– {2}paused by ben/);
+  expect(out).toMatch(/mail +2 +4 min +– +– {2}paused, changed by ben/);
   expect(out).toMatch(/default +1 +4 min +– +–\n/);
 });
 

@@ -72,7 +72,7 @@ forEachDriver(driver => {
       await on.jobs.submit(aSubmission({ id: 'order-1', queue: 'billing' }));
       await on.jobs.queues.pause('billing', { actor: 'ben' });
 
-      expect(await read()).toContain('Queue billing was paused by ben now .');
+      expect(await read()).toContain('Queue billing is paused. Its settings were last changed by ben now .');
       expect((await visitor.get(at, { ...everything, scopes: [''] })).text).not.toContain('>ben<');
       await on.jobs.queues.resume('billing');
     });

@@ -62,7 +62,7 @@ forEachDriver(driver => {
     await insertMany(on.orm, 'next', 5, { queue: `'long'` });
     await on.jobs.queues.pause('long', { actor: 'ben' });
 
-    expect(await queuesAfter(1999)).toMatch(/long 1,000 .* paused by ben/);
+    expect(await queuesAfter(1999)).toMatch(/long 1,000 .* paused Changed by ben/);
     expect(await queuesAfter(1)).toContain('long 1,005');
   });
 

@@ -145,9 +145,7 @@ export class FamilyRequeue {
           isOldestFirst: true,
           until,
           changeableAmong: page =>
-            page.filter(
-              job => +job.createdAt * 1000 <= (newest.get(job.limitKey!) ?? -1) && this.#isRemaining(job),
-            ),
+            page.filter(job => +job.createdAt * 1000 <= (newest.get(job.limitKey!) ?? -1) && this.#isRemaining(job)),
         },
       );
       affected += older.affected;

@@ -189,7 +189,14 @@ async function changeMatching(
 
   // From here on, Ctrl+C stops the command between two batches.
   const interrupted = terminal.untilInterrupted();
-  const { count: preview, isMore, skipped, examined, further, isExact } = await previewOf(invocation, change, filter, limit);
+  const {
+    count: preview,
+    isMore,
+    skipped,
+    examined,
+    further,
+    isExact,
+  } = await previewOf(invocation, change, filter, limit);
   if (interrupted.aborted) {
     throw notConfirmed('Nothing was changed.');
   }

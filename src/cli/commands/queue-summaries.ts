@@ -83,7 +83,7 @@ export function queueRow(load: QueueSummary, now: number): readonly Cell[] {
 function statusOf({ settings, running }: QueueSummary, now: number): Span {
   if (settings?.isPaused) {
     const by = settings.changedBy === null ? '' : ` by ${settings.changedBy}`;
-    return styled('yellow', `paused${by}, ${formatDuration(now - settings.updatedAt.getTime())} ago`);
+    return styled('yellow', `paused, changed${by} ${formatDuration(now - settings.updatedAt.getTime())} ago`);
   }
 
   return settings?.maxRunning && running >= settings.maxRunning ? 'at concurrency limit' : '';

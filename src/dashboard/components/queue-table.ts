@@ -42,7 +42,7 @@ function stateOf(row: QueueRow, now: Date): Content {
   const { settings, unserved } = row;
   if (settings?.isPaused === true) {
     return html`${badge('paused', 'warn')}
-      <span class="quiet">${settings.changedBy !== null && html`by ${untrustedText(settings.changedBy)}, `}${age(settings.updatedAt, now)}</span>`; // prettier-ignore
+      <span class="quiet">Changed ${settings.changedBy !== null && html`by ${untrustedText(settings.changedBy)}, `}${age(settings.updatedAt, now)}</span>`; // prettier-ignore
   }
 
   if (unserved.length > 0) {

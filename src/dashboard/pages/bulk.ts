@@ -1,4 +1,12 @@
-import { countsOf, maxBatchSize, planForList, type BulkCounts, type BulkPlan, type BulkTarget } from '../bulk-plan.ts';
+import {
+  applyBulkAction,
+  countsOf,
+  maxBatchSize,
+  planForList,
+  type BulkCounts,
+  type BulkPlan,
+  type BulkTarget,
+} from '../bulk-plan.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { withErrorLines } from '../queries/job-errors.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
@@ -42,6 +50,8 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
     };
   }
 
+  const dependents = name === 'bulk-retry' && (await dependentsText(context, plan, counts));
+
   return {
     title: `${title}?`,
     within: 'jobs',
@@ -52,11 +62,27 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
       ${list !== undefined && html`<p>${filterText(context, list)}</p>`}
       ${next && notice({ kind: 'plain', text: 'More jobs may match. The search continues after this batch.' })}
       <ul class="bare">
-        ${consequences(plan, counts).map(text => html`<li>${text}</li>`)}
+        ${[dependents, ...consequences(plan, counts)].map(text => text && html`<li>${text}</li>`)}
       </ul>
       ${await sampleTable(context, plan.targets)} ${confirmation(context, plan, counts, title)}
     </div>`,
   };
+}
+
+/** It says "up to", because a job stays cancelled if it also depends on another one that has failed. */
+async function dependentsText(context: Context, { name, targets }: BulkPlan, counts: BulkCounts): Promise<Content> {
+  if (counts.isMore || counts.count > maxBatchSize) {
+    return 'Dependent jobs that were cancelled as a result are requeued too.';
+  }
+
+  let count = 0;
+  for (const target of targets) {
+    count += (await applyBulkAction(context, name, target, { preview: true })).dependents ?? 0;
+  }
+  return (
+    count > 0 &&
+    html`<strong>This also requeues up to ${jobsText(count)}</strong> that a parent’s failure had cancelled.`
+  );
 }
 
 function consequences({ name }: BulkPlan, { count, byState }: BulkCounts): Content[] {
@@ -65,7 +91,7 @@ function consequences({ name }: BulkPlan, { count, byState }: BulkCounts): Conte
   switch (name) {
     case 'bulk-retry':
       return [
-        'Each job gets as many new attempts as it had when it was enqueued. Dependent jobs that were cancelled as a result are requeued too.',
+        'Each job gets as many new attempts as it had when it was enqueued.',
         cancelled > 0 && 'Jobs with a failed or cancelled parent are skipped: retry the parent instead.',
         interrupted > 0 &&
           html`<strong>${jobsText(interrupted)} ${interrupted === 1 ? 'was' : 'were'} interrupted:</strong> the work may

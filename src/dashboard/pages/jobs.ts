@@ -40,12 +40,12 @@ export const jobsPage: Page = {
 };
 
 /** Handles the search box: an id that identifies one job opens it, and anything else becomes a text search. */
-async function searchRedirect({ authorized }: Context, text: string): Promise<Redirect> {
+async function searchRedirect({ authorized, query }: Context, text: string): Promise<Redirect> {
   const [job, ...others] = await findByTypedId(text, id => authorized.find(id));
 
   return job !== undefined && others.length === 0
     ? { to: { page: 'job', scope: job.scope, id: job.id } }
-    : { to: { page: 'jobs', text } };
+    : { to: { page: 'jobs', scope: query.get('scope'), text } };
 }
 
 async function listView(context: Context): Promise<View> {
@@ -241,7 +241,7 @@ function newJobsLink({ query }: Context, jobs: readonly JobSnapshot[]): Content 
 
   const shownCount = count === jobs.length ? `${count} or more` : count;
   return html`<a class="button" href="${linkWith(query, firstPageParams)}"
-    >${shownCount} new ${count === 1 ? 'job' : 'jobs'} · Refresh</a
+    >${shownCount} new ${shownCount === 1 ? 'job' : 'jobs'} · Refresh</a
   >`;
 }
 

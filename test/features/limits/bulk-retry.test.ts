@@ -176,7 +176,7 @@ forEachDriver(driver => {
   test('the command line keeps the order with a --limit above 1,000', async () => {
     await someEntries(1020);
 
-    await operator.types('resurrect', '--state', 'cancelled', '--limit', '1020', '--yes');
+    await operator.types('retry', '--state', 'cancelled', '--limit', '1020', '--yes');
 
     expect(requeued).toEqual(idsUpTo(1020));
   });
@@ -184,7 +184,7 @@ forEachDriver(driver => {
   test('the command line keeps the order of ids that are given newest first', async () => {
     await someEntries(3);
 
-    await operator.types('resurrect', ...idsUpTo(3).reverse(), '--yes');
+    await operator.types('retry', ...idsUpTo(3).reverse(), '--yes');
 
     expect(requeued).toEqual(idsUpTo(3));
   });
@@ -202,7 +202,7 @@ forEachDriver(driver => {
   test('the command line previews and retries the oldest jobs up to --limit', async () => {
     await someEntries(5);
 
-    const { out } = await operator.types('resurrect', '--state', 'cancelled', '--limit', '2', '--yes');
+    const { out } = await operator.types('retry', '--state', 'cancelled', '--limit', '2', '--yes');
 
     expect(out.match(/job-\d/g)).toEqual(idsUpTo(2));
     expect(requeued).toEqual(idsUpTo(2));

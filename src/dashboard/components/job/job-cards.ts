@@ -172,7 +172,8 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
       ${entries.map(
         ({ actor, action, at, scope, details }) =>
           html`<li>
-            <strong>${untrustedText(actor)}</strong> ${auditPhrases[action]} ${linkToCopy({ scope, details })}
+            <strong>${untrustedText(actor)}</strong>
+            ${action === 'resurrect' && editedFields(details)}${auditPhrases[action]} ${linkToCopy({ scope, details })}
             <span class="quiet">${time(at)}</span>
             ${typeof details.reason === 'string' && html`<span class="quiet">· ${renderRedacted(details.reason)}</span>`}
             ${typeof details.signal === 'string' && html`<span class="quiet">· ${renderRedacted(details.signal)}</span>`}
@@ -181,6 +182,12 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
       )}
     </ul>
   </section>`;
+}
+
+/** What "Save and retry" has changed, such as `edited its payload and queue, and`. */
+function editedFields({ repaired, queue, priority }: AuditEntry['details']): Content {
+  const names = Object.entries({ payload: repaired, queue, priority }).filter(([, value]) => value !== undefined);
+  return names.length > 0 && `edited its ${new Intl.ListFormat('en').format(names.map(([name]) => name))}, and `;
 }
 
 function quotedIfAmbiguous(name: string): string {

@@ -57,12 +57,12 @@ export function stateExplanation(
     case 'waits_for_retry':
       return html`The last attempt failed. The next one is due ${age(found.dueAt, now)}.`;
     case 'queue_paused':
-      return html`Queue ${queue} was
-      paused${found.changedBy !== null && access.mayOpen('queues') && html` by ${untrustedText(found.changedBy)}`}
+      return html`Queue ${queue} is paused. Its settings were last
+      changed${found.changedBy !== null && access.mayOpen('queues') && html` by ${untrustedText(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
     case 'key_paused':
-      return html`Limit key ${limitKey(found.key, access, redact)} was
-      paused${found.changedBy !== null && access.mayOpen('limits') && html` by ${untrustedText(found.changedBy)}`}
+      return html`Limit key ${limitKey(found.key, access, redact)} is paused. Its settings were last
+      changed${found.changedBy !== null && access.mayOpen('limits') && html` by ${untrustedText(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
     case 'key_ordered':
       return html`Jobs with limit key ${limitKey(found.key, access, redact)} run in order. This one waits for
