@@ -1,5 +1,12 @@
 import { context, ROOT_CONTEXT, SpanKind, trace, type Attributes, type Context, type Span } from '@opentelemetry/api';
-import type { EventAttempt, HandlerResult, JobsEvent, MiddlewareJob, TraceContext } from '../index.ts';
+import {
+  SnoozeError,
+  type EventAttempt,
+  type HandlerResult,
+  type JobsEvent,
+  type MiddlewareJob,
+  type TraceContext,
+} from '../index.ts';
 import { linksTo, spanContextOf, withBaggage } from './propagation.ts';
 import { attributes, system } from './conventions.ts';
 import {
@@ -25,6 +32,8 @@ interface RunningAttempt {
   span: Span | null;
   /** A one-line summary of the error that the handler threw. */
   summary?: string;
+  /** The same for the last step that threw. */
+  stepSummary?: string;
 }
 
 /**
@@ -76,6 +85,18 @@ export class Attempts {
     }
   }
 
+  /** Runs a step in a child span of its attempt. The span has neither the name's suffix nor the value. */
+  async step<T>(name: string, next: () => Promise<T>, identity: EventAttempt): Promise<T> {
+    const active = context.active();
+    try {
+      return await endSpanAfter(startSpan(`step ${name}`, {}, active), active, next);
+    } catch (error) {
+      const attempt = this.#running.get(keyOf(identity));
+      if (attempt !== undefined && !(error instanceof SnoozeError)) attempt.stepSummary = errorSummary(error);
+      throw error;
+    }
+  }
+
   /** Ends an attempt whose outcome was stored. With an invalid payload no handler ran, so the span starts here too. */
   settled(event: JobsEvent<'attempt_settled'>): void {
     const { outcome, state, failureReason, error, runMs } = event;
@@ -83,19 +104,39 @@ export class Attempts {
     if (attempt !== undefined) {
       attempt.span ??= this.#begin(event, event.trace ?? null, attempt.startedAt);
       const summary = attempt.summary ?? errorClassIn(error);
-      const problem = failureReason === null ? null : { type: failureReason, summary };
+      // A step with its own `maxAttempts` retries by snoozing the job, which would hide an outage.
+      const hasFailedStep = outcome === 'snoozed' && attempt.stepSummary !== undefined;
+      const stepProblem = hasFailedStep ? { type: 'step_failed', summary: attempt.stepSummary } : null;
+      const problem = failureReason === null ? stepProblem : { type: failureReason, summary };
       this.#end(attempt, { outcome, problem, durationMs: runMs, attributes: { [attributes.state]: state } });
     }
   }
 
   /**
-   * Ends an attempt that stored no outcome itself: it was `interrupted` by a crash or shutdown, `lost` ownership of its
-   * job, or its row is `missing`. Attempts of other processes are ignored, because their spans aren't in this process.
+   * Ends an attempt that a crash or a shutdown has interrupted. That of another process has neither a span here nor a
+   * known duration, so it is only counted: a process that dies can't report its own failures.
    */
-  endUnsettled(event: EventAttempt, outcome: 'interrupted' | 'lost' | 'missing', type: string = outcome): void {
+  recovered(event: JobsEvent<'attempt_recovered'>): void {
     const attempt = this.#running.get(keyOf(event));
     if (attempt !== undefined) {
-      this.#endUnsettled(attempt, outcome, type);
+      return this.#endUnsettled(attempt, 'interrupted', event.failureReason);
+    }
+
+    guardSdkCall(() =>
+      instruments().recovered.add(1, {
+        [attributes.system]: system,
+        [attributes.destination]: event.name,
+        [attributes.outcome]: 'interrupted',
+        [attributes.errorType]: event.failureReason,
+      }),
+    );
+  }
+
+  /** Ends an attempt of this process that has `lost` ownership of its job, or whose row is `missing`. */
+  endUnsettled(event: EventAttempt, outcome: 'lost' | 'missing'): void {
+    const attempt = this.#running.get(keyOf(event));
+    if (attempt !== undefined) {
+      this.#endUnsettled(attempt, outcome, outcome);
     }
   }
 
@@ -149,12 +190,6 @@ export class Attempts {
 /** The key is unambiguous, because job ids contain no spaces. */
 function keyOf({ scope, id, attempt }: Pick<EventAttempt, 'scope' | 'id' | 'attempt'>): string {
   return `${id} ${attempt} ${scope}`;
-}
-
-/** Runs a step in a child span of its attempt. The span has neither the name's suffix nor the value. */
-export function inStepSpan<T>(name: string, next: () => Promise<T>): Promise<T> {
-  const active = context.active();
-  return endSpanAfter(startSpan(`step ${name}`, {}, active), active, next);
 }
 
 interface Processing {

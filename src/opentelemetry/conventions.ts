@@ -4,7 +4,7 @@
  * `mikro_orm_jobs`.
  */
 export const attributes = {
-  system: 'messaging.system',
+  system: 'messaging.system.name',
   operationName: 'messaging.operation.name',
   operationType: 'messaging.operation.type',
   destination: 'messaging.destination.name',
@@ -34,8 +34,12 @@ export const metricNames = {
   waitDuration: 'mikro_orm_jobs.wait.duration',
   expired: 'mikro_orm_jobs.expired',
   merged: 'mikro_orm_jobs.merged',
+  recovered: 'mikro_orm_jobs.recovered',
+  up: 'mikro_orm_jobs.up',
   backlog: 'mikro_orm_jobs.backlog',
   lag: 'mikro_orm_jobs.lag',
+  paused: 'mikro_orm_jobs.paused',
+  demand: 'mikro_orm_jobs.demand',
   running: 'mikro_orm_jobs.executor.running',
   limit: 'mikro_orm_jobs.executor.limit',
   relayLag: 'mikro_orm_jobs.relay.lag',

@@ -1,26 +1,43 @@
 import { context, type Meter } from '@opentelemetry/api';
-import type { Backlog, HeldKey, MeasuredJobs } from '../index.ts';
+import type { HeldKey, MeasuredJobs } from '../index.ts';
 import { attributes, metricNames } from './conventions.ts';
 import { observeHeldMessages, type HeldMessages } from './held-messages.ts';
 import { untraced } from './propagation.ts';
 
-/** One database's due jobs per queue, and how many seconds the oldest due job and outbox message have waited. */
+/** The value of a gauge that can't be read. Reporting nothing would make the SDK repeat its last value. */
+const unknown = -1;
+
+interface QueueLoad {
+  readonly due: number;
+  readonly lagS: number;
+  /** 1 or 0. */
+  readonly paused: number;
+  /** How many handlers the queue can keep busy. It includes running jobs, so that an autoscaler keeps busy workers. */
+  readonly demand: number;
+}
+
+const emptyQueue: QueueLoad = { due: 0, lagS: 0, paused: 0, demand: 0 };
+const unknownQueue: QueueLoad = { due: unknown, lagS: unknown, paused: unknown, demand: unknown };
+
+/** One database's queues and held keys, and how many seconds its oldest due outbox message has waited. */
 export interface Load {
-  readonly backlog: ReadonlyMap<string, { readonly due: number; readonly lagS: number }>;
+  /** False if the values don't come from the database. */
+  readonly isRead: boolean;
+  readonly queues: ReadonlyMap<string, QueueLoad>;
   readonly messageLagS: number;
   /** Includes keys that have been freed, with zeros. */
   readonly heldKeys: readonly HeldKey[];
 }
 
-/** A source of gauge values: a `Jobs` that has executors (workers), message consumers or an outbox relay. */
+/** A source of gauge values: a `Jobs` that has executors (workers), consumers, an outbox relay or `alwaysReport`. */
 export interface GaugeSource {
   readonly isActive: boolean;
   /** The number of running handlers. */
   readonly running: number;
   /** The sum of the concurrency limits of its executors. */
   readonly limit: number;
-  /** Null if the query failed or timed out. Once `isActive` is false, it reports zeros. */
-  load(): Promise<Load | null>;
+  /** Once `isActive` is false, it reports empty queues. */
+  load(): Promise<Load>;
   /** A value for each problem code: 1 while `jobs.health()` reports that problem, and 0 after it has ended. */
   problems(): Promise<ReadonlyMap<string, number>>;
   heldMessages(): Promise<HeldMessages>;
@@ -45,6 +62,9 @@ export function observeGauges(meter: Meter): void {
   const limit = gauge(metricNames.limit, '{job}', 'Concurrency limit of all executors in this process.');
   const backlog = gauge(metricNames.backlog, '{job}', 'Number of due jobs. Every process reports the same value.');
   const lag = gauge(metricNames.lag, 's', 'Wait time of the oldest due job. Every process reports the same value.');
+  const paused = gauge(metricNames.paused, '{queue}', '1 while a queue with due or running jobs is paused.');
+  const demand = gauge(metricNames.demand, '{job}', 'Number of handlers that the queue can keep busy.');
+  const up = gauge(metricNames.up, '{process}', '1 while this process reads its gauges from the database, else 0.');
   const relayLag = gauge(metricNames.relayLag, 's', 'Wait time of the oldest due outbox message.');
   const heldWaiting = gauge(metricNames.heldWaiting, '{job}', 'Number of jobs that wait behind a held key.');
   const heldSince = gauge(metricNames.heldSince, 's', 'Unix time since which a key is held, then 0.');
@@ -62,7 +82,7 @@ export function observeGauges(meter: Meter): void {
       result.observe(running, sumOf(observed.map(source => source.running)));
       result.observe(limit, sumOf(observed.map(source => source.limit)));
 
-      const [read, reports] = await Promise.all([
+      const [loads, reports] = await Promise.all([
         Promise.all(observed.map(source => source.load())),
         Promise.all(observed.map(source => source.problems())),
       ]);
@@ -74,27 +94,31 @@ export function observeGauges(meter: Meter): void {
         result.observe(problems, value, { [attributes.problem]: code });
       }
 
-      const loads = read.filter(load => load !== null);
-      for (const queue of new Set(loads.flatMap(load => [...load.backlog.keys()]))) {
-        const found = loads.flatMap(load => load.backlog.get(queue) ?? []);
-        result.observe(backlog, sumOf(found.map(({ due }) => due)), { [attributes.queue]: queue });
-        result.observe(lag, Math.max(...found.map(({ lagS }) => lagS)), { [attributes.queue]: queue });
+      for (const queue of new Set(loads.flatMap(load => [...load.queues.keys()]))) {
+        const found = loads.flatMap(load => load.queues.get(queue) ?? []);
+        const labels = { [attributes.queue]: queue };
+        result.observe(backlog, sumOf(found.map(each => each.due)), labels);
+        result.observe(demand, sumOf(found.map(each => each.demand)), labels);
+        result.observe(lag, Math.max(...found.map(each => each.lagS)), labels);
+        result.observe(paused, Math.max(...found.map(each => each.paused)), labels);
       }
       for (const { key, scope, id, waiting, since } of loads.flatMap(load => load.heldKeys)) {
         const holder = { [attributes.key]: key, [attributes.scope]: scope, [attributes.messageId]: id };
         result.observe(heldWaiting, waiting.count, holder);
         result.observe(heldSince, since.getTime() / 1000, holder);
       }
-      if (loads.length > 0) {
-        result.observe(relayLag, Math.max(...loads.map(({ messageLagS }) => messageLagS)));
-      }
+      result.observe(relayLag, Math.max(...loads.map(load => load.messageLagS)));
+      const areRead = loads.filter((_, index) => active.includes(observed[index]!)).map(load => load.isRead);
+      result.observe(up, areRead.length > 0 && !areRead.includes(false) ? 1 : 0);
     },
-    [running, limit, backlog, lag, relayLag, heldWaiting, heldSince, problems],
+    [running, limit, backlog, lag, paused, demand, up, relayLag, heldWaiting, heldSince, problems],
   );
 }
 
+/** The sum of the known values, or `unknown` if there is none. */
 function sumOf(numbers: readonly number[]): number {
-  return numbers.reduce((sum, number) => sum + number, 0);
+  const known = numbers.filter(number => number !== unknown);
+  return known.length === 0 ? unknown : known.reduce((sum, number) => sum + number, 0);
 }
 
 /** The minimum interval between database queries, however often metrics are collected. */
@@ -104,18 +128,12 @@ const timeoutMs = 5000;
 /** Bounds the memory for empty queues and freed keys, because an application may generate queue names. */
 const maxEmptyQueues = 1000;
 
-interface Measurement {
-  readonly queues: readonly Backlog[];
-  readonly messageLagMs: number;
-  readonly heldKeys: readonly HeldKey[];
-}
-
 /** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
 export class LoadReader {
   readonly #jobs: MeasuredJobs;
   #readAt = -Infinity;
-  #latest: Promise<Measurement | null> = Promise.resolve(null);
-  #previous: Promise<Measurement | null> = Promise.resolve(null);
+  #latest: Promise<Load | null> = Promise.resolve(null);
+  #previous: Promise<Load | null> = Promise.resolve(null);
   /** The queues that have been reported. The one that has been empty for the longest time comes first. */
   #knownQueues: readonly string[] = [];
   #knownKeys: readonly HeldKey[] = [];
@@ -125,10 +143,10 @@ export class LoadReader {
   }
 
   /**
-   * Returns null if the query fails. Reporting an unavailable database is left to `jobs.health()`. After a timeout, it
-   * uses the previous query if that has finished, so that the gauges still change while every query is slow.
+   * After a timeout, it uses the previous query if that has finished, so that the gauges still change while every query
+   * is slow. Without a result, held keys keep their values, so that an outage doesn't look like freed keys.
    */
-  async read(): Promise<Load | null> {
+  async read(): Promise<Load> {
     const now = performance.now();
     if (now - this.#readAt >= minReadIntervalMs) {
       this.#readAt = now;
@@ -137,45 +155,57 @@ export class LoadReader {
     }
 
     let timer: NodeJS.Timeout | undefined;
-    const timeout = new Promise<Measurement | null>(resolve => {
+    const timeout = new Promise<Load | null>(resolve => {
       timer = setTimeout(() => resolve(Promise.race([this.#previous, Promise.resolve(null)])), timeoutMs).unref();
     });
-    const measurement = await Promise.race([this.#latest, timeout]).finally(() => clearTimeout(timer));
+    const load = await Promise.race([this.#latest, timeout]).finally(() => clearTimeout(timer));
 
-    return measurement && this.#loadOf(measurement);
+    if (load !== null) return this.#withKnown(load, emptyQueue);
+
+    const queues = new Map(this.#knownQueues.map(queue => [queue, unknownQueue]));
+    return { isRead: false, queues, messageLagS: unknown, heldKeys: [] };
   }
 
   /**
    * Returns a zero load once the executors (workers), consumers and outbox relay of the `Jobs` have all stopped,
-   * because the SDK would otherwise report the last values forever.
+   * because the SDK would otherwise report the last values forever. The demand is unknown: a zero would scale down.
    */
   reset(): Load {
     this.#readAt = -Infinity;
     this.#latest = Promise.resolve(null);
 
-    return this.#loadOf({ queues: [], messageLagMs: 0, heldKeys: [] });
+    const load = { isRead: false, queues: new Map(), messageLagS: 0, heldKeys: [] };
+    return this.#withKnown(load, { ...emptyQueue, demand: unknown });
   }
 
-  async #query(): Promise<Measurement> {
-    return {
-      queues: await this.#jobs.backlog(),
-      messageLagMs: await this.#jobs.messageLagMs(),
-      heldKeys: await this.#jobs.heldKeys(),
-    };
+  async #query(): Promise<Load> {
+    const backlog = new Map((await this.#jobs.backlog()).map(each => [each.queue, each]));
+    const running = Map.groupBy(await this.#jobs.running(), each => each.queue);
+    const settings = new Map((await this.#jobs.queueSettings()).map(each => [each.name, each]));
+
+    const queues = new Map<string, QueueLoad>();
+    for (const queue of new Set([...backlog.keys(), ...running.keys()])) {
+      const { due = 0, lag = 0 } = backlog.get(queue) ?? {};
+      const { isPaused = false, maxRunning } = settings.get(queue) ?? {};
+      const wanted = (running.get(queue) ?? []).reduce((sum, { count }) => sum + count, isPaused ? 0 : due);
+      const demand = Math.min(wanted, maxRunning ?? Infinity);
+      queues.set(queue, { due, lagS: lag / 1e6, paused: Number(isPaused), demand });
+    }
+
+    const messageLagS = (await this.#jobs.messageLagMs()) / 1000;
+    return { isRead: true, queues, messageLagS, heldKeys: await this.#jobs.heldKeys() };
   }
 
   /**
    * Adds zeros for the known queues that are empty, because the SDK repeats a series' last value. One zero isn't
    * enough: the SDK discards a collection that exceeds its own timeout.
    */
-  #loadOf({ queues, messageLagMs, heldKeys }: Measurement): Load {
-    const waiting = new Set(queues.map(({ queue }) => queue));
-    const empty = this.#knownQueues.filter(queue => !waiting.has(queue));
-    this.#knownQueues = [...empty.slice(-maxEmptyQueues), ...waiting];
+  #withKnown(load: Load, ofEmptyQueue: QueueLoad): Load {
+    const empty = this.#knownQueues.filter(queue => !load.queues.has(queue));
+    this.#knownQueues = [...empty.slice(-maxEmptyQueues), ...load.queues.keys()];
+    const queues = new Map([...empty.map(queue => [queue, ofEmptyQueue] as const), ...load.queues]);
 
-    const backlog = new Map(empty.map(queue => [queue, { due: 0, lagS: 0 }]));
-    queues.forEach(({ queue, due, lag }) => backlog.set(queue, { due, lagS: lag / 1e6 }));
-
+    const { heldKeys } = load;
     const freed = this.#knownKeys
       .filter(
         known => !heldKeys.some(({ key, scope, id }) => key === known.key && scope === known.scope && id === known.id),
@@ -183,7 +213,7 @@ export class LoadReader {
       .map(known => ({ ...known, waiting: { count: 0, isMore: false }, since: new Date(0) }));
     this.#knownKeys = [...freed.slice(-maxEmptyQueues), ...heldKeys];
 
-    return { backlog, messageLagS: messageLagMs / 1000, heldKeys: this.#knownKeys };
+    return { ...load, queues, heldKeys: this.#knownKeys };
   }
 }
 

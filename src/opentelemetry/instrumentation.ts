@@ -1,6 +1,7 @@
 import { context, ROOT_CONTEXT, SpanKind } from '@opentelemetry/api';
 import {
   InvalidOptionError,
+  type EventAttempt,
   type EventName,
   type HandlerResult,
   type JobsEvent,
@@ -13,7 +14,7 @@ import {
   type Telemetry,
   type TraceContext,
 } from '../index.ts';
-import { Attempts, beginProcessing, endProcessing, inStepSpan, type ProcessingResult } from './attempts.ts';
+import { Attempts, beginProcessing, endProcessing, type ProcessingResult } from './attempts.ts';
 import { inBatchSpan, type BatchMembers } from './batches.ts';
 import {
   currentBaggage,
@@ -45,6 +46,12 @@ export interface OpenTelemetryOptions {
    * @default true
    */
   readonly baggage?: boolean;
+  /**
+   * Whether this process reports the database's gauges even while it has no executor, consumer or relay. Set it in one
+   * that always runs, if an autoscaler may stop all workers. Register the SDK before you create the `Jobs`.
+   * @default false
+   */
+  readonly alwaysReport?: boolean;
 }
 
 /**
@@ -54,19 +61,18 @@ export interface OpenTelemetryOptions {
  * @throws InvalidOptionError for an unknown or invalid option
  */
 export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
-  const { continueTrace = false, baggage = true, ...others } = options;
+  const { continueTrace = false, baggage = true, alwaysReport = false, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
-    throw new InvalidOptionError(unknown, 'be omitted (the options are `continueTrace` and `baggage`)', undefined);
+    const expected = 'be omitted (the options are `continueTrace`, `baggage` and `alwaysReport`)';
+    throw new InvalidOptionError(unknown, expected, undefined);
   }
-  if (typeof continueTrace !== 'boolean') {
-    throw new InvalidOptionError('continueTrace', 'be true or false', continueTrace);
-  }
-  if (typeof baggage !== 'boolean') {
-    throw new InvalidOptionError('baggage', 'be true or false', baggage);
+  const resolved = { continueTrace, baggage, alwaysReport };
+  for (const [name, value] of Object.entries(resolved)) {
+    if (typeof value !== 'boolean') throw new InvalidOptionError(name, 'be true or false', value);
   }
 
-  return jobs => new Instrumentation(jobs, continueTrace, baggage);
+  return jobs => new Instrumentation(jobs, resolved);
 }
 
 /** The telemetry hooks that one `Jobs` instance calls. They record its spans and metrics. */
@@ -78,6 +84,7 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly #load: LoadReader;
   readonly #problems: ProblemReader;
   readonly #hasBaggage: boolean;
+  readonly #alwaysReports: boolean;
   /** Messages that were counted in a batch, and that their broker consumer is about to try alone. */
   readonly #splitMessages = new WeakSet<object>();
   #isMessaging = false;
@@ -99,28 +106,30 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     },
     attempt_started: event => this.#attempts.started(event),
     attempt_settled: event => this.#attempts.settled(event),
-    attempt_recovered: event => this.#attempts.endUnsettled(event, 'interrupted', event.failureReason),
+    attempt_recovered: event => this.#attempts.recovered(event),
     attempt_lost: event => this.#attempts.endUnsettled(event, 'lost'),
     attempt_missing: event => this.#attempts.endUnsettled(event, 'missing'),
   };
 
-  constructor(jobs: MeasuredJobs, continueTrace: boolean, hasBaggage: boolean) {
+  constructor(jobs: MeasuredJobs, { continueTrace, baggage, alwaysReport }: Required<OpenTelemetryOptions>) {
     this.#jobs = jobs;
-    this.#attempts = new Attempts(continueTrace, hasBaggage);
-    this.#hasBaggage = hasBaggage;
+    this.#attempts = new Attempts(continueTrace, baggage);
+    this.#hasBaggage = baggage;
+    this.#alwaysReports = alwaysReport;
     this.#load = new LoadReader(jobs);
     this.#problems = new ProblemReader(jobs);
     this.heldMessages = heldMessageReader(jobs);
     jobs.onMessaging(isActive => {
       this.#isMessaging = isActive;
       this.#problems.expire();
-      addGaugeSource(this);
-      guardSdkCall(instruments);
+      this.#report();
     });
+    if (alwaysReport) this.#report();
   }
 
   get isActive(): boolean {
-    return this.#limits.count > 0 || this.#isMessaging || this.#jobs.isRelaying();
+    const isWorking = this.#limits.count > 0 || this.#isMessaging || this.#jobs.isRelaying();
+    return isWorking || (this.#alwaysReports && !this.#jobs.isClosed());
   }
 
   get running(): number {
@@ -131,7 +140,7 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     return this.#limits.sum;
   }
 
-  async load(): Promise<Load | null> {
+  async load(): Promise<Load> {
     return this.isActive ? this.#load.read() : this.#load.reset();
   }
 
@@ -177,8 +186,8 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     return this.#attempts.handle(job, next);
   };
 
-  step<T>(name: string, next: () => Promise<T>): Promise<T> {
-    return inStepSpan(name, next);
+  step<T>(name: string, next: () => Promise<T>, attempt: EventAttempt): Promise<T> {
+    return this.#attempts.step(name, next, attempt);
   }
 
   /**
@@ -251,10 +260,13 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
   }
 
   detached<T>(work: () => T): T {
-    addGaugeSource(this);
-    // Create the instruments now, so that the gauges report before the first job.
-    guardSdkCall(instruments);
-
+    this.#report();
     return context.with(untraced, work);
+  }
+
+  /** Creates the instruments now, so that the gauges report before the first job. */
+  #report(): void {
+    addGaugeSource(this);
+    guardSdkCall(instruments);
   }
 }

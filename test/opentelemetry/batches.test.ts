@@ -58,7 +58,7 @@ forEachDriver(driver => {
       expect(others).toEqual([]);
       expect(span).toMatchObject({ name: 'process book', kind: SpanKind.CONSUMER });
       expect(span!.attributes).toEqual({
-        'messaging.system': 'mikro_orm_jobs',
+        'messaging.system.name': 'mikro_orm_jobs',
         'messaging.operation.name': 'process',
         'messaging.operation.type': 'process',
         'messaging.destination.name': 'book',

@@ -15,11 +15,14 @@ let state: { queues: string[]; queryMs: number; isRunning: boolean };
 
 const measured: MeasuredJobs = {
   isRelaying: () => state.isRunning,
+  isClosed: () => false,
   messageLagMs: async () => state.queues.length * 600_000,
   heldKeys: async () =>
     state.queues
       .slice(0, 1)
       .map(key => ({ key, scope: '', id: 'a1', waiting: { count: 7, isMore: false }, since: new Date(5000) })),
+  running: async () => [],
+  queueSettings: async () => [],
   problems: async () => [],
   onMessaging() {},
   async heldMessageKeys() {
@@ -77,6 +80,15 @@ test.each([
   expect(await collect()).toMatchObject(empty);
 });
 
+test('while the database is silent, the queues are unknown, and a held key stays held', async () => {
+  expect(await collect()).toMatchObject({ ...waiting, demand: 1, up: 1 });
+
+  state.queryMs = 3_600_000;
+  await collect();
+
+  expect(await collect()).toMatchObject({ ...waiting, backlog: -1, lag: -1, demand: -1, 'relay.lag': -1, up: 0 });
+});
+
 test("a consumer's held keys are counted without their names, and return to zero", async () => {
   const held = (keys: number, waiting: number, since: number) => {
     return { 'held_messages.keys': keys, 'held_messages.waiting': waiting, 'held_messages.since': since };
@@ -109,6 +121,8 @@ test('every emptied queue reports zero, and only 1,000 of them are remembered', 
   state.queues = [];
   jest.advanceTimersByTime(60_000);
 
-  expect([...(await loads.read())!.backlog.values()]).toEqual(Array(1500).fill({ due: 0, lagS: 0 }));
-  expect((await loads.read())!.backlog.size).toBe(1000);
+  expect([...(await loads.read()).queues.values()]).toEqual(
+    Array(1500).fill({ due: 0, lagS: 0, paused: 0, demand: 0 }),
+  );
+  expect((await loads.read()).queues.size).toBe(1000);
 });

@@ -2,7 +2,9 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { EntityManager } from '@mikro-orm/postgresql';
 import { metrics } from '@opentelemetry/api';
 import * as conventions from '@opentelemetry/semantic-conventions/incubating';
+import { readFileSync } from 'node:fs';
 import { defineJob, jobEntities, Jobs, PermanentError } from '../../src/index.ts';
+import { attributes, metricNames } from '../../src/opentelemetry/conventions.ts';
 import { openTelemetry } from '../../src/opentelemetry/index.ts';
 import { EventRecorder } from '../executor/support/event-recorder.ts';
 import { latch } from '../executor/support/latch.ts';
@@ -12,7 +14,26 @@ import { Recording } from './support/recording.ts';
 
 const work = defineJob<{ fails: boolean }>()({ name: 'work' });
 const later = defineJob<object>()({ name: 'later', queue: 'reports' });
-const system = { 'messaging.system': 'mikro_orm_jobs' };
+const system = { 'messaging.system.name': 'mikro_orm_jobs' };
+
+function byQueue(values: object): object[] {
+  return Object.entries(values).map(([queue, value]) => ({
+    attributes: { 'messaging.mikro_orm_jobs.queue': queue },
+    value,
+  }));
+}
+
+test('every name outside our own namespace is in the semantic conventions, and is not deprecated', () => {
+  const folder = 'node_modules/@opentelemetry/semantic-conventions/dist';
+  const declarations = ['stable_attributes', 'experimental_attributes', 'experimental_metrics']
+    .flatMap(file => readFileSync(`${folder}/${file}.d.mts`, 'utf8').split('/**'))
+    .filter(text => !text.includes('@deprecated'));
+  const names = [...Object.values(attributes), ...Object.values(metricNames)].filter(
+    name => !name.includes('mikro_orm_jobs'),
+  );
+
+  expect(names.filter(name => !declarations.some(text => text.includes(`: "${name}";`)))).toEqual([]);
+});
 
 forEachDriver(driver => {
   let orm: TestOrm;
@@ -52,12 +73,15 @@ forEachDriver(driver => {
 
     expect(during['mikro_orm_jobs.executor.running']).toEqual([{ attributes: {}, value: 1 }]);
     expect(during['mikro_orm_jobs.executor.limit']).toEqual([{ attributes: {}, value: 7 }]);
-    expect(during['mikro_orm_jobs.backlog']).toEqual([{ attributes: { 'messaging.mikro_orm_jobs.queue': 'reports' }, value: 2 }]);
-    expect(during['mikro_orm_jobs.lag']).toEqual([{ attributes: { 'messaging.mikro_orm_jobs.queue': 'reports' }, value: expect.any(Number) }]);
+    expect(during['mikro_orm_jobs.backlog']).toEqual(byQueue({ reports: 2, default: 0 }));
+    expect(during['mikro_orm_jobs.demand']).toEqual(byQueue({ reports: 2, default: 1 }));
+    expect(during['mikro_orm_jobs.lag']).toEqual(byQueue({ reports: expect.any(Number), default: 0 }));
     expect(during['mikro_orm_jobs.relay.lag']).toEqual([{ attributes: {}, value: 0 }]);
     expect(after['mikro_orm_jobs.executor.running']).toEqual([{ attributes: {}, value: 0 }]);
     expect(stopped['mikro_orm_jobs.executor.limit']).toEqual([{ attributes: {}, value: 0 }]);
-    expect(stopped['mikro_orm_jobs.backlog']).toEqual([{ attributes: { 'messaging.mikro_orm_jobs.queue': 'reports' }, value: 0 }]);
+    expect(stopped['mikro_orm_jobs.backlog']).toEqual(byQueue({ reports: 0, default: 0 }));
+    expect(stopped['mikro_orm_jobs.demand']).toEqual(byQueue({ reports: -1, default: -1 }));
+    expect([during, stopped].map(each => each['mikro_orm_jobs.up']![0]!.value)).toEqual([1, 0]);
 
     const process = { ...system, 'messaging.operation.name': 'process', 'messaging.destination.name': 'work' };
     expect(after[conventions.METRIC_MESSAGING_PROCESS_DURATION]).toEqual([

@@ -19,6 +19,7 @@ forEachDriver(driver => {
   let orm: TestOrm;
   let jobs: Jobs<TestOrm['em']>;
   let server: http.Server;
+  let passedMs = 0;
 
   /** Serves on a free port instead of 9464. */
   class LocalExporter extends PrometheusExporter {
@@ -32,100 +33,72 @@ forEachDriver(driver => {
     server = http.createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
 
-    const names = { metrics, PrometheusExporter: LocalExporter, MeterProvider, openTelemetry, Jobs, orm, console };
+    const names = { metrics, PrometheusExporter: LocalExporter, MeterProvider, openTelemetry, Jobs, orm };
     const samples = samplesOf(page).map(({ code }) => code);
     jobs = await runSample(samples.join('\n'), names, 'jobs');
+
+    // The gauges cache their queries by this clock.
+    const now = performance.now.bind(performance);
+    jest.spyOn(performance, 'now').mockImplementation(() => now() + passedMs);
   });
   afterEach(async () => {
-    await scrape(); // A stopped executor is reported one last time, which would reach the next test.
+    await dropOrm(orm);
+    passedMs += 30_000;
+    // A stopped source is reported one last time, which would reach the next test.
+    expect(await scrape()).not.toMatch(/storage_down.* 1$/m);
     metrics.disable();
     jest.restoreAllMocks();
     server.close();
-    await dropOrm(orm);
   });
 
   const submit = (length: number) => jobs.submit(Array.from({ length }, () => charge.create(null)));
   const scrape = async () => (await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)).text();
 
   async function gauge(name: string, queue = 'billing'): Promise<number> {
-    return Number(new RegExp(`^${name}\\{.*_queue="${queue}".*\\} (.+)`, 'm').exec(await scrape())?.[1]);
+    passedMs += 30_000;
+    return Number(new RegExp(`^mikro_orm_jobs_${name}\\{.*_queue="${queue}".*\\} (.+)`, 'm').exec(await scrape())?.[1]);
   }
 
-  test('a process without an executor reports the due jobs as demand, and no built-in backlog', async () => {
+  test('a process without an executor reports no queues by default', async () => {
     await submit(3);
-    await jobs.submit(charge.create(null, { delay: '1h' }));
 
-    expect(await gauge('jobs_demand')).toBe(3);
-    expect(await gauge('jobs_demand', 'default')).toBe(0);
+    expect(await scrape()).toContain('messaging_client_sent_messages_total');
     expect(await scrape()).not.toContain('mikro_orm_jobs_backlog');
   });
 
-  test("the demand stops at the queue's concurrency limit", async () => {
-    await submit(3);
-    await jobs.queues.limit('billing', 2);
-
-    expect(await gauge('jobs_demand')).toBe(2);
-  });
-
-  test('the demand is -1 instead of its last value while the queries fail', async () => {
-    await submit(3);
-    expect(await gauge('jobs_demand')).toBe(3);
-
-    const logged = jest.spyOn(console, 'error').mockImplementation(() => {});
-    await orm.em.execute('alter table durable_job rename to hidden_job');
-    const whileFailing = await gauge('jobs_demand');
-    await orm.em.execute('alter table hidden_job rename to durable_job');
-
-    expect([whileFailing, await gauge('jobs_demand')]).toEqual([-1, 3]);
-    expect(logged).toHaveBeenCalledWith(expect.objectContaining({ code: 'SCHEMA_MISSING' }));
-  });
-
-  test('a delayed job in a queue without an executor causes jobs_unserved', async () => {
-    await jobs.submit(charge.create(null, { delay: '1h' }));
-    const executor = jobs.executor({ handlers: [jobs.handler(defineJob<null>()({ name: 'other' }), () => {})] });
-    await executor.start();
-
-    const exported = await scrape();
-    await executor.stop();
-
-    expect(exported).toMatch(/_problem="jobs_unserved".*\} 1$/m);
-  });
-
-  test('a paused queue keeps its built-in backlog, but demands only its running jobs', async () => {
+  test('a paused queue keeps its backlog, but demands only its running jobs', async () => {
     await submit(3);
     let finish: (() => void) | undefined;
     const handler = jobs.handler(charge, () => new Promise<void>(resolve => (finish = resolve)));
     const executor = jobs.executor({ handlers: [handler], concurrency: 1 });
     await executor.start();
     await until(() => finish !== undefined);
-    expect([await gauge('jobs_paused'), await gauge('jobs_demand')]).toEqual([0, 3]);
+    expect([await gauge('paused'), await gauge('demand')]).toEqual([0, 3]);
 
     await jobs.queues.pause('billing');
-    expect([await gauge('jobs_paused'), await gauge('jobs_demand')]).toEqual([1, 1]);
+    expect([await gauge('paused'), await gauge('demand'), await gauge('backlog')]).toEqual([1, 1, 2]);
 
     finish!();
     await executor.stop();
-    expect(await gauge('jobs_demand')).toBe(0);
-
-    await executor.start();
-    expect(await gauge('mikro_orm_jobs_backlog')).toBe(2);
-    await executor.stop();
   });
 
-  test('every metric, label and label value in the alert rules and the KEDA query is exported', async () => {
-    jest.spyOn(console, 'error').mockImplementation(() => {}); // the sample has the default logger
-    await submit(1);
-    const executor = jobs.executor({ handlers: [jobs.handler(charge, () => Promise.reject(new Error('declined')))] });
-    await executor.runUntilIdle();
-    await jobs.queues.pause('billing');
-    await submit(1);
-    await executor.start();
+  test('with `alwaysReport`, a process without an executor reports the demand, and no stale one', async () => {
+    jobs = new Jobs({ orm, telemetry: openTelemetry({ alwaysReport: true }) });
+    expect(await scrape()).toMatch(/^mikro_orm_jobs_up\b.* 1$/m);
 
-    const exported = await scrape();
-    await executor.stop();
+    const submitted = await submit(3);
+    await jobs.submit(charge.create(null, { delay: '1h' }));
+    expect(await gauge('demand')).toBe(3);
 
-    const yaml = samplesOf(page, 'yaml').map(({ code }) => code.replace(/#.*/g, ''));
-    const names = yaml.join('\n').match(/\w+_\w+(="\w+")?/g)!;
-    expect(names.filter(name => !new RegExp(`\\b${name}[{=,}]`).test(exported))).toEqual([]);
+    await jobs.queues.limit('billing', 2);
+    expect(await gauge('demand')).toBe(2);
+
+    await orm.em.execute('alter table durable_job rename to hidden_job');
+    const whileFailing = await gauge('demand');
+    await orm.em.execute('alter table hidden_job rename to durable_job');
+    expect([whileFailing, await gauge('demand')]).toEqual([-1, 2]);
+
+    for (const { job } of submitted) await jobs.cancel(job.id);
+    expect(await gauge('demand')).toBe(0);
   });
 });

@@ -87,7 +87,7 @@ forEachDriver(driver => {
     await run([jobs.handler(charge, () => {})], 2);
 
     const ofJob = {
-      [conventions.ATTR_MESSAGING_SYSTEM]: 'mikro_orm_jobs',
+      [conventions.ATTR_MESSAGING_SYSTEM_NAME]: 'mikro_orm_jobs',
       [conventions.ATTR_MESSAGING_DESTINATION_NAME]: 'card.charge',
       [conventions.ATTR_MESSAGING_MESSAGE_ID]: 'a',
       'messaging.mikro_orm_jobs.queue': 'billing',
@@ -100,7 +100,7 @@ forEachDriver(driver => {
       [conventions.ATTR_MESSAGING_OPERATION_TYPE]: conventions.MESSAGING_OPERATION_TYPE_VALUE_SEND,
     });
     expect(recording.one('submit').attributes).toEqual({
-      [conventions.ATTR_MESSAGING_SYSTEM]: 'mikro_orm_jobs',
+      [conventions.ATTR_MESSAGING_SYSTEM_NAME]: 'mikro_orm_jobs',
       [conventions.ATTR_MESSAGING_OPERATION_NAME]: 'submit',
       [conventions.ATTR_MESSAGING_OPERATION_TYPE]: conventions.MESSAGING_OPERATION_TYPE_VALUE_SEND,
       [conventions.ATTR_MESSAGING_BATCH_MESSAGE_COUNT]: 3,

@@ -13,11 +13,13 @@ export function measuredJobsOf(
   withStores: WithStores<ControlStores & { readonly outbox: OutboxQueries; readonly inbox: InboxQueries }>,
   clock: Clock,
   messaging: MessagingProblems,
-  isRelaying: () => boolean,
+  state: Pick<MeasuredJobs, 'isRelaying' | 'isClosed'>,
 ): MeasuredJobs {
   return {
-    isRelaying,
+    ...state,
     backlog: () => withStores('telemetry', stores => backlogBeyondKeys(stores, clock)),
+    running: () => withStores('telemetry', ({ jobs }) => jobs.counts({ states: ['running'] })),
+    queueSettings: () => withStores('telemetry', ({ queues }) => queues.queueSettings()),
     messageLagMs: () => withStores('telemetry', ({ outbox }) => outbox.lagMs()),
     heldKeys: () =>
       withStores('telemetry', async ({ limits }) => (await KeyReader.open(limits, clock)).held(maxCounted)),

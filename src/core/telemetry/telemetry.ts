@@ -1,8 +1,9 @@
 import type { JobMiddleware } from '../attempts/middleware.ts';
-import type { Backlog } from '../contracts/job-queries.ts';
+import type { Backlog, JobCount } from '../contracts/job-queries.ts';
 import type { HeldKey } from '../contracts/limits.ts';
-import type { JobsEvent } from '../events/events.ts';
+import type { EventAttempt, JobsEvent } from '../events/events.ts';
 import type { HeldMessageKey } from '../contracts/messages.ts';
+import type { QueueSettings } from '../contracts/queue-store.ts';
 import type { Submission } from '../job/submission.ts';
 import type { TraceContext } from '../job/trace-context.ts';
 import { runDetached } from '../loops/async-context.ts';
@@ -19,8 +20,14 @@ export type Telemetry = (jobs: MeasuredJobs) => JobsTelemetry;
 export interface MeasuredJobs {
   /** Whether an outbox relay (`jobs.relay()`) of this process is started. */
   isRelaying(): boolean;
+  /** Whether the application has closed its ORM. */
+  isClosed(): boolean;
   /** Due jobs, by queue. */
   backlog(): Promise<readonly Backlog[]>;
+  /** Running jobs, by queue and definition. */
+  running(): Promise<readonly JobCount[]>;
+  /** The settings of `queues.list()`. */
+  queueSettings(): Promise<readonly QueueSettings[]>;
   /** How long ago the earliest due time of the pending outgoing messages passed, in ms. */
   messageLagMs(): Promise<number>;
   /** Up to 100 ordered keys that an interrupted job holds. */
@@ -64,7 +71,7 @@ export interface JobsTelemetry {
    * Wraps each `job.step()`, `job.transactionalStep()` and `job.iterate()` that runs its callback.
    * @param name the step's name without its suffix
    */
-  step?<T>(name: string, next: () => Promise<T>): Promise<T>;
+  step?<T>(name: string, next: () => Promise<T>, attempt: EventAttempt): Promise<T>;
   /** Wraps each call of a relay's transport. `next` resolves with one `PublishAnswer` for each message. */
   publish<T>(messages: readonly OutgoingMessage[], next: () => Promise<T>): Promise<T>;
   /** Wraps each message that `jobs.unitOfWork.consume()` handles. The result's `outcome` says how it was handled. */

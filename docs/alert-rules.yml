@@ -1,0 +1,143 @@
+# Prometheus alert rules for mikro-orm-jobs. See prometheus.md.
+groups:
+  - name: mikro-orm-jobs
+    rules:
+      # The attempts and deliveries of the last ten minutes, with those of dead processes. increase() misses what a series
+      # counted before its first scrape, such as the first failures after a deployment, so a new series counts in full.
+      - record: mikro_orm_jobs:attempts:increase10m
+        expr: |
+          sum by (messaging_destination_name, messaging_mikro_orm_jobs_outcome, error_type) (
+            (
+              max_over_time(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!=""}[10m])
+              unless messaging_process_duration_count offset 10m
+            )
+            or increase(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!=""}[10m])
+            or (max_over_time(mikro_orm_jobs_recovered_total[10m]) unless mikro_orm_jobs_recovered_total offset 10m)
+            or increase(mikro_orm_jobs_recovered_total[10m])
+          )
+
+      # Successes and failures. Snoozes, waits, duplicates, cancellations and shutdowns are neither. A job that waits for
+      # a deployment that accepts its payload is reported by JobsProblem instead.
+      - record: mikro_orm_jobs:results:increase10m
+        expr: |
+          mikro_orm_jobs:attempts:increase10m{messaging_mikro_orm_jobs_outcome=~"succeeded|processed"}
+          or mikro_orm_jobs:attempts:increase10m{error_type!~"|cancel_requested|shutdown"}
+          unless mikro_orm_jobs:attempts:increase10m{messaging_mikro_orm_jobs_outcome="snoozed", error_type="payload_invalid"}
+
+      # Shows that a short outage is over, although its failures are still within the ten minutes.
+      - record: mikro_orm_jobs:successes:ratio3m
+        expr: |
+          sum by (messaging_destination_name) (
+            increase(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome=~"succeeded|processed"}[3m])
+          )
+          / sum by (messaging_destination_name) (
+            (messaging_process_duration_count unless messaging_process_duration_count offset 3m)
+            or increase(messaging_process_duration_count[3m])
+          )
+
+      - alert: JobAttemptsFailing
+        expr: |
+          sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""})
+          / sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m) > 0.1
+          and sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""}) >= 3
+          unless mikro_orm_jobs:successes:ratio3m > 0.9
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            {{ $value | humanizePercentage }} of the attempts of {{ $labels.messaging_destination_name }} fail. Read its
+            errors in the dashboard and fix their cause. Pause a job's queue if that takes longer than its retries.
+
+      - alert: JobQueueLate
+        expr: |
+          max by (messaging_mikro_orm_jobs_queue) (mikro_orm_jobs_lag) > 300
+          unless on (messaging_mikro_orm_jobs_queue) mikro_orm_jobs_paused == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            A job of the queue {{ $labels.messaging_mikro_orm_jobs_queue }} has waited for {{ $value | humanizeDuration }}.
+            Run `mikro-orm-jobs status`. Start an executor if none handles the job, and add workers if all are busy.
+
+      - alert: NoJobExecutor
+        expr: absent(mikro_orm_jobs_executor_limit > 0)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            No executor is running, so no job starts and no cron job fires. Check that the workers run, and that
+            Prometheus scrapes them.
+
+      - alert: JobKeyHeld
+        expr: max(mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem="key_blocked"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            A job holds an ordered key, and the key's later jobs wait. Find it with `mikro-orm-jobs status`, check whether
+            its work was done, and then retry it, cancel it or mark it as succeeded.
+
+      - alert: MessageKeyHeld
+        expr: max(mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem="messages_held"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            A dead letter holds a consumer's key, and the key's later messages wait. Fix the cause, and then replay or
+            discard it in the dashboard.
+
+      - alert: OutboxMessagesStopped
+        expr: max(mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem="messages_stopped"}) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Outbox messages are in review, and later messages of their keys wait. Fix the cause, and then resend or
+            discard them in the dashboard.
+
+      # The excluded codes have their own rules. JobQueueLate covers unserved and stalled jobs once they are due.
+      - alert: JobsProblem
+        expr: |
+          max by (messaging_mikro_orm_jobs_problem) (
+            mikro_orm_jobs_problems{
+              messaging_mikro_orm_jobs_problem!~"key_blocked|messages_held|messages_stopped|jobs_failed|messages_dead_lettered",
+              messaging_mikro_orm_jobs_problem!~"jobs_unserved|queue_stalled"
+            }
+          ) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            The health check reports {{ $labels.messaging_mikro_orm_jobs_problem }}. Run `mikro-orm-jobs status` for the
+            details, and look the code up in docs/reference/operations.md.
+
+      # Reports what JobAttemptsFailing misses, such as a daily job that fails once. It lasts for up to 24 hours.
+      - alert: DeadLetters
+        expr: |
+          max by (messaging_mikro_orm_jobs_problem) (
+            mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem=~"jobs_failed|messages_dead_lettered"}
+          ) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Jobs or messages have failed permanently ({{ $labels.messaging_mikro_orm_jobs_problem }}). Fix the cause, and
+            then retry or delete them in the dashboard.
+
+      - alert: JobMetricsMissing
+        expr: absent(mikro_orm_jobs_up == 1)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            No process reports the queues, so a backlog would go unnoticed. Check the workers, their database connection
+            and Prometheus's targets.
