@@ -183,7 +183,11 @@ function msOf(statement) {
 }
 
 function requestOf(query, form) {
-  const post = { method: 'POST', body: form, headers: { 'sec-fetch-site': 'same-origin' } };
+  const post = {
+    method: 'POST',
+    body: `${form}&request=${crypto.randomUUID()}`,
+    headers: { 'sec-fetch-site': 'same-origin' },
+  };
   return new Request(`http://localhost/jobs?${query}`, form === undefined ? {} : post);
 }
 

@@ -1,4 +1,4 @@
-import { dateOf, type Clock } from '../core/basics/clock.ts';
+import { dateOf, type Clock, type Micros } from '../core/basics/clock.ts';
 import { InvalidOptionError } from '../core/basics/errors.ts';
 import type { JobKey } from '../core/basics/job-key.ts';
 import { checkKnown } from '../core/basics/known-options.ts';
@@ -12,6 +12,7 @@ import {
   type Lane,
   type StateCounts,
 } from '../core/contracts/job-queries.ts';
+import type { RequestRecords } from '../core/contracts/request-records.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
 import { activeExecutors } from '../core/internal-api/keys.ts';
@@ -40,6 +41,8 @@ export interface Admin {
   list(filter?: JobFilter, page?: PageOptions): Promise<JobPage>;
   /** @internal Reads up to 100 jobs with their payloads in one statement. */
   detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]>;
+  /** @internal Lets the dashboard apply each submitted form once. */
+  readonly requests: RequestRecords;
   /** Returns the jobs with this id in any scope, newest first. */
   find(id: string): Promise<JobSnapshot[]>;
   /** Counts matching jobs by state, queue and definition. */
@@ -102,6 +105,15 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
       return withStores('admin.list()', async ({ jobs }) => listPage(jobs, checkedFilter(filter), page));
     },
     detailsOfAll: (keys: readonly JobKey[]) => withStores('admin.list()', ({ jobs }) => jobs.detailsOfAll(keys)),
+    requests: {
+      addRequest: (key: string, record: string, expiresAt: Micros) => {
+        return withStores('dashboard', ({ idempotency }) => idempotency!.addRequest(key, record, expiresAt));
+      },
+      setRequest: (key: string, record: string | null) => {
+        return withStores('dashboard', ({ idempotency }) => idempotency!.setRequest(key, record));
+      },
+      getRequest: (key: string) => withStores('dashboard', ({ idempotency }) => idempotency!.getRequest(key)),
+    },
     find: (id: string) => withStores('admin.find()', async ({ jobs }) => findJobs(jobs, id)),
     counts: (filter: JobFilter = {}) => {
       return withStores('admin.counts()', async ({ jobs }) => summed(await jobs.counts(checkedFilter(filter))));

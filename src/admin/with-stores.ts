@@ -5,6 +5,7 @@ import type { EventEmitter } from '../core/events/event-stream.ts';
 import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
+import type { RequestRecords } from '../core/contracts/request-records.ts';
 import type { LimitKeyStore } from '../core/contracts/limits.ts';
 import type { KeylessEntity } from '../core/job/missing-id.ts';
 
@@ -21,6 +22,7 @@ export interface ControlStores {
   /** Knows the caller's new entities. */
   readonly keyless?: KeylessEntity;
   readonly inbox?: InboxQueries;
+  readonly idempotency?: RequestRecords;
   readonly messagingProblems?: Pick<MessagingProblems, 'current'>;
   readonly databaseWatch?: Pick<DatabaseWatch, 'current'> | undefined;
   /** Returns the tables that the database role may not read, such as `inbox`. @throws SchemaMissingError */

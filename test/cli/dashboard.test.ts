@@ -65,7 +65,7 @@ test.each([
   [['--act', '--run-again'], 303],
 ])('with %j, "Run again" on a shared database gets the status %d', async (options, status) => {
   await visit({ host: 'laptop' }, options, async url => {
-    expect(await request(`${url}?page=job&id=a`, form, `action=run-again&copy=${randomUUID()}`)).toMatchObject({
+    expect(await request(`${url}?page=job&id=a`, form, `action=run-again&request=${randomUUID()}`)).toMatchObject({
       status,
     });
   });
@@ -84,7 +84,7 @@ test.each([
 });
 
 test('the dashboard changes jobs in a local database, and in a shared one only with --act', async () => {
-  const pause = 'action=pause-queue&queue=mail';
+  const pause = 'action=pause-queue&queue=mail&request=1';
   const isPaused = async () => (await on.jobs.queues.list()).some(({ isPaused }) => isPaused);
 
   await visit({ host: 'laptop' }, [], async url => {

@@ -193,7 +193,7 @@ test('a running job cannot be retried', async () => {
   await on.store.claim(aClaim());
 
   const { headers } = await visitor.post(address, { action: 'retry' });
-  expect(headers.get('location')).toContain('told=retry.not_finished');
+  expect(await visitor.noticeOf({ headers })).toContain('The job hasn’t finished yet.');
 });
 
 async function rowsOf(): Promise<unknown> {

@@ -46,7 +46,10 @@ forEachDriver(driver => {
       await failJob(on, aSubmission({ id: 'later' }));
       const { headers } = await visitor.post(address, formOf(preview));
 
-      expect(headers.get('location')).toMatch(/^\?page=jobs&view=failed&told=bulk-retry.done&n=2$/);
+      expect(await visitor.resultOf({ headers })).toEqual({
+        to: '?page=jobs&view=failed',
+        notice: expect.stringContaining('2 jobs were requeued'),
+      });
       expect([(await on.jobs.get('a'))!.state, (await on.jobs.get('later'))!.state]).toEqual(['queued', 'failed']);
     });
 
@@ -109,7 +112,10 @@ forEachDriver(driver => {
       const next = Object.fromEntries(new URLSearchParams(headers.get('location')!));
       const last = await visitor.post(next, formOf(await visitor.get(next)));
 
-      expect(last.headers.get('location')).toBe('?page=jobs&view=waiting&text=order&told=bulk-cancel.done&n=3');
+      expect(await visitor.resultOf(last)).toEqual({
+        to: '?page=jobs&view=waiting&text=order',
+        notice: expect.stringContaining('3 jobs were cancelled'),
+      });
       expect(await statesOf()).toMatchObject({ cancelled: 503, queued: 1 });
     });
 
@@ -122,7 +128,7 @@ forEachDriver(driver => {
 
       const { headers } = await visitor.post(cancelled, formOf(await visitor.get(cancelled)));
 
-      expect(headers.get('location')).toContain('told=bulk-retry.none');
+      expect(await visitor.noticeOf({ headers })).toContain('No jobs were requeued');
     });
 
     test('are cancelled without those that have started since the preview, and aren’t offered again', async () => {
@@ -135,7 +141,7 @@ forEachDriver(driver => {
 
       const { headers } = await visitor.post(cancel, form);
 
-      expect(headers.get('location')).toContain('told=bulk-cancel.done&n=1');
+      expect(await visitor.noticeOf({ headers })).toContain('1 job was cancelled');
       expect(await on.jobs.get('b')).toMatchObject({ state: 'running', cancelRequestedAt: null });
       expect(textOf((await visitor.get(cancel)).text)).toContain('Cancel 1 job?');
     });

@@ -325,7 +325,7 @@ forEachDriver(driver => {
       expect(await read({ page: 'message', id: 'm-1' }, reader)).toContain('The message isn’t stored.');
       expect(await read({ ...list, key: 'order:42' })).toContain('No matching dead letters');
       expect(await follow(await (await preview({ ...replayAll, name: 'order.paid' })).confirm())).toContain('broker');
-      expect(await follow(await (await preview(discardAll)).confirm())).toContain('The dead letter was discarded.');
+      expect(await follow(await (await preview(discardAll)).confirm())).toContain('1 dead letter was discarded.');
     } finally {
       await execute('alter table moved_content rename to durable_inbox_content');
     }

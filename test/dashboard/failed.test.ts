@@ -43,7 +43,7 @@ test('a group is retried after a preview, and no other job is', async () => {
   const form = { action: 'bulk-retry', confirmed: 'yes', until: '2030-01-01T00:00:00.000Z' };
   const { headers } = await visitor.post(address, form);
 
-  expect(headers.get('location')).toContain('told=bulk-retry.done&n=3');
+  expect(await visitor.noticeOf({ headers })).toContain('3 jobs were requeued');
   expect((await on.jobs.admin.counts()).byState).toMatchObject({ queued: 3, failed: 2 });
 });
 

@@ -49,7 +49,10 @@ forEachDriver(driver => {
 
   test('a key is paused, overridden, cleared and resumed, and the audit log links to it', async () => {
     const { headers } = await visitor.post({ page: 'limits', key: 'a' }, { action: 'pause-key', key: '"a"' });
-    expect(headers.get('location')).toBe('?page=limits&key=a&told=pause-key.done');
+    expect(await visitor.resultOf({ headers })).toEqual({
+      to: '?page=limits&key=a',
+      notice: expect.stringContaining('Key a: The key is paused'),
+    });
 
     await act('limit-key', 'a', { concurrency: ' 5 ', rate: '40 per 90 seconds' });
     expect(await statusOf('a')).toMatchObject({

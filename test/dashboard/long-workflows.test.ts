@@ -7,7 +7,7 @@ import { Operator } from '../cli/support/operator.ts';
 import { aborted, latch } from '../executor/support/latch.ts';
 import { useJobs } from '../support/builders.ts';
 import { until } from '../support/until.ts';
-import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
+import { everything, textOf, Visitor } from './support/visitor.ts';
 
 const release = defineJob<null>()({ name: 'cart.release' });
 const cart = defineWorkflow<null>()({
@@ -23,7 +23,6 @@ const visitor = new Visitor(on, { definitions: [cart] });
 const operator = new Operator(on, { host: hostname() });
 const page = { page: 'job', scope: '', id: 'c' };
 const sender = { ...everything, maySignal: true };
-const noticeOf = ({ headers }: Answer) => new URLSearchParams(headers.get('location')!.split('?')[1]).get('told');
 
 /** Runs the cart until it waits. @returns the values that it has received */
 async function runCart(): Promise<unknown[]> {
@@ -50,7 +49,8 @@ test('the dashboard shows the rounds of a signal, and its form sends the next on
     /This sends item:2 , round 2.*item signal, round 1 done.*item:2 signal, round 2 waiting/,
   );
   expect(text).not.toContain(':onCancel');
-  expect([noticeOf(await send()), noticeOf(await send())]).toEqual(['signal.sent', 'signal.already_sent']);
+  expect(await visitor.noticeOf(await send())).toContain('The signal was sent');
+  expect(await visitor.noticeOf(await send())).toContain('has this signal already');
   expect(await runCart()).toEqual(['tea', 'cup']);
 });
 
@@ -80,7 +80,7 @@ test('both refuse a signal after a timeout with `isLast`', async () => {
   const posted = await visitor.post(page, { action: 'signal', step: step!, since: since!, value: '"cup"' }, sender);
   const typed = await operator.types('signal', 'c', 'item', '"cup"');
 
-  expect(noticeOf(posted)).toBe('signal.timed_out');
+  expect(await visitor.noticeOf(posted)).toContain('stopped waiting');
   expect([typed.code, typed.out + typed.err]).toEqual([1, expect.stringContaining('has stopped waiting')]);
 });
 
@@ -96,8 +96,10 @@ test('both explain a cancel job, and why its workflow needs `redo`', async () =>
     new RegExp(`its onCancel job ${id as string}\\s+undoes its steps`),
   );
   expect((await operator.types('show', id)).out).toMatch(/CREATED BY A CANCELLATION\n +c .*cancelled +cart/);
-  expect(noticeOf(await visitor.post(page, { action: 'retry' }))).toBe('retry.compensated');
-  expect(noticeOf(await visitor.post(page, { action: 'repair', priority: '2' }))).toBe('repair.compensated');
+  expect(await visitor.noticeOf(await visitor.post(page, { action: 'retry' }))).toContain('may have undone');
+  expect(await visitor.noticeOf(await visitor.post(page, { action: 'repair', priority: '2' }))).toContain(
+    'may have undone',
+  );
   for (const attempts of ['--attempts=remaining', '--attempts=new']) {
     expect(await operator.types('retry', attempts, 'c')).toMatchObject({
       code: 1,

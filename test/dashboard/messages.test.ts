@@ -21,7 +21,7 @@ test('a pending outgoing message is listed, and can be discarded', async () => {
   expect(await textOfView('waiting')).toContain('order.placed@1 order-1:placed · to shop Due');
 
   const { headers } = await visitor.post({ page: 'messages', view: 'waiting' }, { action: 'discard-message', id: message.id });
-  expect(headers.get('location')).toBe('?page=messages&view=waiting&told=discard-message.done');
+  expect(await visitor.resultOf({ headers })).toEqual({ to: '?page=messages&view=waiting', notice: expect.stringContaining('The message was discarded') });
   expect(await textOfView('discarded')).toContain('Discarded by ann');
 }); // prettier-ignore
 

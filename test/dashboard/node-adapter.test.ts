@@ -37,7 +37,7 @@ const send = (query: string, form: Record<string, string>) =>
     method: 'POST',
     redirect: 'manual',
     headers: { 'sec-fetch-site': 'same-origin', connection: 'close' },
-    body: new URLSearchParams(form),
+    body: new URLSearchParams({ request: crypto.randomUUID(), ...form }),
   });
 
 describe('a Node server', () => {
@@ -59,7 +59,8 @@ describe('a Node server', () => {
 
     const { status, headers } = await send(`?page=job&scope=&id=${encodeURIComponent('a%2F?&=b')}`, form);
 
-    expect([status, headers.get('location')]).toEqual([303, '?page=job&scope=&id=a%252F%3F%26%3Db&told=retry.queued']);
+    expect([status, headers.get('location')]).toEqual([303, expect.stringContaining('&id=a%252F%3F%26%3Db&told=')]);
+    expect(await on.jobs.get('a%2F?&=b')).toMatchObject({ state: 'queued' });
   });
 
   test('rejects a form above 4 MB without waiting for its end', async () => {

@@ -25,7 +25,10 @@ forEachDriver(driver => {
 
   test('a queue is paused and resumed, and shows the actor', async () => {
     const { headers } = await visitor.post({ page: 'queues' }, { action: 'pause-queue', queue: 'mail' });
-    expect(headers.get('location')).toBe('?page=queues&told=pause-queue.done');
+    expect(await visitor.resultOf({ headers })).toEqual({
+      to: '?page=queues',
+      notice: expect.stringContaining('Queue mail: The queue is paused'),
+    });
     expect(await textOfQueues()).toMatch(/mail paused by ann , now Resume/);
 
     await visitor.post({ page: 'queues' }, { action: 'resume-queue', queue: 'mail' });
@@ -52,15 +55,12 @@ forEachDriver(driver => {
     const pause = (typed: string) => visitor.post({ page: 'queues' }, { action: 'pause-queue', typed });
 
     const { headers } = await pause(' mail ');
-    expect(textOf((await visitor.get({ page: 'queues', told: 'pause-queue.empty' })).text)).toContain(
-      'check the spelling of its name',
-    );
-    expect(headers.get('location')).toBe('?page=queues&told=pause-queue.empty');
+    expect(await visitor.noticeOf({ headers })).toContain('check the spelling of its name');
     expect(await textOfQueues()).toMatch(/mail paused by ann , now Resume/);
     await on.jobs.submit(aSubmission({ queue: 'mail' }));
     expect(await on.store.claim(aClaim())).toMatchObject({ attempts: [] });
 
-    expect((await pause('mail')).headers.get('location')).toBe('?page=queues&told=pause-queue.done');
+    expect(await visitor.noticeOf(await pause('mail'))).toContain('Running jobs continue');
     expect((await pause(' ')).status).toBe(400);
   });
 

@@ -31,7 +31,10 @@ test('a manual run redirects to its job, which then is the last result', async (
   const { headers } = await visitor.post({ page: 'recurring' }, { action: 'run-recurring', ...ofNightly });
   const [job] = (await on.jobs.admin.list()).jobs;
 
-  expect(headers.get('location')).toBe(`?page=job&scope=acme&id=${job!.id}&told=run-recurring.done`);
+  expect(await visitor.resultOf({ headers })).toEqual({
+    to: `?page=job&scope=acme&id=${job!.id}`,
+    notice: expect.stringContaining('enqueued this job'),
+  });
   expect(await textOfPage()).toContain('queued');
 });
 
@@ -46,7 +49,10 @@ test('a recurring job is paused and resumed', async () => {
 test('a recurring job that was removed meanwhile is reported as gone', async () => {
   const { headers } = await visitor.post({}, { action: 'run-recurring', scope: 'acme', id: 'other' });
 
-  expect(headers.get('location')).toBe('?page=recurring&told=run-recurring.gone');
+  expect(await visitor.resultOf({ headers })).toEqual({
+    to: '?page=recurring',
+    notice: expect.stringContaining('no longer exists'),
+  });
 });
 
 test('users limited to some scopes see only their recurring jobs', async () => {

@@ -180,7 +180,7 @@ describe('a form', () => {
         pull: stream =>
           read === megabytes
             ? stream.close()
-            : stream.enqueue(Buffer.from((read++ === 0 ? 'action=cancel&note=' : '').padEnd(1e6, 'x'))),
+            : stream.enqueue(Buffer.from((read++ === 0 ? 'action=cancel&request=r&note=' : '').padEnd(1e6, 'x'))),
       },
       { highWaterMark: 0 },
     );

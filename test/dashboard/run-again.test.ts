@@ -7,7 +7,6 @@ const on = useJobs('sqlite');
 const visitor = new Visitor(on);
 const allowed = { ...everything, mayRunAgain: true };
 const id = '"><b>&a';
-const copyId = '3f2b8c1e-7a4d-4e9b-8c55-0d6f1a2b3c4d';
 const page = { page: 'job', scope: '', id };
 
 beforeEach(async () => {
@@ -27,15 +26,15 @@ test("`may: 'act'` doesn't allow it, and the page names the missing permission",
 
   expect(text).toContain('Run again: you need the permission mayRunAgain');
   expect(text).not.toContain('Run again…');
-  expect(await visitor.post(page, { action: 'run-again', copy: copyId })).toMatchObject({ status: 403 });
+  expect(await visitor.post(page, { action: 'run-again' })).toMatchObject({ status: 403 });
   expect(await visitor.get(page, { ...everything, mayRunAgain: 'false' as never })).toMatchObject({ status: 403 });
 });
 
 test('the two jobs name each other as text, and the next confirmation mentions the copy', async () => {
   await on.jobs.markSucceeded(id);
 
-  const copy = await send({ copy: copyId });
-  await on.jobs.cancel(copyId);
+  const copy = await send({});
+  await on.jobs.admin.cancelAll({ states: ['queued'] }, { limit: 1 });
   await on.jobs.runAgain(id, { copyId: `${id}2`, actor: 'ann' });
   const original = (await visitor.get(page, allowed)).text;
 
@@ -47,20 +46,15 @@ test('the two jobs name each other as text, and the next confirmation mentions t
 
 test('a failed job is copied only with the checkbox', async () => {
   expect(textOf((await visitor.get(page, allowed)).text)).toContain('Make a copy anyway');
-  expect(textOf(await send({ copy: copyId }))).toContain('No copy was made, because the job didn’t succeed.');
-  expect(textOf(await send({ copy: copyId, force: 'yes' }))).toContain('This copy of the job was enqueued.');
+  expect(textOf(await send({}))).toContain('No copy was made, because the job didn’t succeed.');
+  expect(textOf(await send({ force: 'yes' }))).toContain('This copy of the job was enqueued.');
 });
 
 test('a refusal stays on the page of the original, so that the next try copies the same job', async () => {
   await on.jobs.submit(aSubmission({ id: 'holder', uniqueKey: 'k' }));
 
-  const markup = await send({ copy: copyId, force: 'yes' });
+  const markup = await send({ force: 'yes' });
 
   expect(textOf(markup)).toContain('No copy was made, because another job has the same');
   expect(textOf(markup)).toContain(id);
-});
-
-test.each([[[]], [''], ['a b'], [id], ['order-2:receipt']])('a form with the id %j is rejected', async copy => {
-  expect(await visitor.post(page, { action: 'run-again', force: 'yes', copy }, allowed)).toMatchObject({ status: 400 });
-  expect((await on.jobs.admin.list()).jobs).toHaveLength(1);
 });

@@ -24,7 +24,6 @@ forEachDriver(driver => {
   const shown = async (query = {}) => textOf((await visitor.get({ ...page, ...query })).text);
   const queryOf = (href: string) =>
     Object.fromEntries(new URLSearchParams(href.replaceAll('&#38;', '&').split('#')[0]));
-  const targetOf = ({ headers }: Answer) => queryOf(headers.get('location')!);
   const linkOf = ({ text }: Answer, label: string) =>
     queryOf(new RegExp(`href="([^"]*)"\\s*>${label}`).exec(text)![1]!);
 
@@ -355,11 +354,11 @@ forEachDriver(driver => {
     expect(await shown()).not.toContain('Send signal');
     expect((await visitor.post(page, form)).status).toBe(403);
     expect((await visitor.post(page, form, { ...sender, scopes: ['globex'] })).status).toBe(404);
-    expect(targetOf(await send({ since: '-1' })).told).toBe('signal.changed');
+    expect(await visitor.noticeOf(await send({ since: '-1' }))).toContain('Nothing was sent');
     expect(await send({ value: 'yes' })).toMatchObject({ status: 422, text: expect.stringContaining('not JSON') });
     expect(await send({ value: '1' })).toMatchObject({ status: 422, text: expect.stringContaining('boolean') });
     expect((await send({ value: '1' })).text).not.toContain('sk-12345678');
-    expect(targetOf(await send()).told).toBe('signal.sent');
+    expect(await visitor.noticeOf(await send())).toContain('The signal was sent.');
     expect(await shown()).toMatch(/approved:‹hidden› signal unread.*ann sent it a signal .* approved/);
   });
 
@@ -375,7 +374,7 @@ forEachDriver(driver => {
 
     expect(asked).toMatchObject({ status: 422, text: expect.stringContaining('is read as 12345678901234567000') });
     expect((await send({ accepted, value: '9007199254740993.5' })).status).toBe(422);
-    expect(targetOf(await send({ accepted })).told).toBe('signal.unchecked');
+    expect(await visitor.noticeOf(await send({ accepted }))).toContain('If its schema rejects');
   });
 
   describe('a retry', () => {
@@ -391,7 +390,7 @@ forEachDriver(driver => {
       const answer = await visitor.post(page, await failedForm(ran));
       await runOwner(on.jobs, failAfterSteps(ran));
 
-      expect(targetOf(answer).told).toBe('retry.queued');
+      expect(await visitor.noticeOf(answer)).toContain('The job was requeued');
       expect(ran.slice(3)).toEqual(['lines', 'charge:2']);
       expect(await shown()).toMatch(/ann retried it .* steps to redo: lines, charge:2/);
     });
@@ -399,8 +398,12 @@ forEachDriver(driver => {
     test('forgets no step if the form is outdated, invalid, cross-origin or not permitted', async () => {
       const form = await failedForm();
 
-      expect(targetOf(await visitor.post(page, { ...form, revision: '0' })).told).toBe('retry.changed');
-      expect(targetOf(await visitor.post(page, { ...form, budget: 'rest' })).told).toBe('retry.redo_needs_attempts');
+      expect(await visitor.noticeOf(await visitor.post(page, { ...form, revision: '0' }))).toContain(
+        'The job has changed',
+      );
+      expect(await visitor.noticeOf(await visitor.post(page, { ...form, budget: 'rest' }))).toContain(
+        'only with new attempts',
+      );
       expect((await visitor.post(page, { ...form, redo: ['1', '4'] })).status).toBe(400);
       expect((await visitor.post(page, form, everything, { 'sec-fetch-site': 'cross-site' })).status).toBe(403);
       expect((await visitor.post(page, form, { ...everything, may: ['cancel'] })).status).toBe(403);

@@ -85,7 +85,12 @@ describe('the recipe for a bearer-token API', () => {
         headers: { authorization: basic(ann), ...headers },
       });
     const cancel = async (headers: Record<string, string>) =>
-      (await ask(headers, { method: 'POST', body: new URLSearchParams({ action: 'cancel' }) })).status;
+      (
+        await ask(headers, {
+          method: 'POST',
+          body: new URLSearchParams({ request: crypto.randomUUID(), action: 'cancel' }),
+        })
+      ).status;
 
     try {
       for (const authorization of ['', 'Bearer api', 'Basic %', basic('ann:'), basic(`${ann}x`)]) {

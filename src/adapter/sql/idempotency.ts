@@ -1,6 +1,6 @@
 import type { Micros } from '../../core/basics/clock.ts';
 import { hasState } from './conditions.ts';
-import { sql, type Command, type Selected, type Statement } from './statement.ts';
+import { sql, values, type Command, type Selected, type Statement } from './statement.ts';
 import { sqlNull } from './syntax.ts';
 import { columnsOf, type Flag, type Nullable } from './table-rows.ts';
 import type { Tables } from './tables.ts';
@@ -121,4 +121,29 @@ export function pruneKeys(t: Tables, limit: number, now: Micros): Command {
     `,
     where: sql`(result_expires_at <= ${now} or claim_expires_at <= ${now}) is true`,
   });
+}
+
+/** Stores the record of a dashboard request as a result without an owner. Returns no row if the key is taken. */
+export function insertRequest(t: Tables, keyHash: string, record: string, expiresAt: Micros): Command {
+  return t.syntax.insertOrUpdate({
+    table: t.idempotency,
+    alias: 'c',
+    key: { key_hash: keyHash },
+    columns: ['key_hash', 'scope', 'key', 'state', 'owner_job_id', 'owner_token', 'result_expires_at', 'value'],
+    row: values([[keyHash, '', 'dashboard request', 'completed', '', '', expiresAt, record]]),
+    set: { value: record },
+    where: sql`1 = 0`,
+  });
+}
+
+export function updateRequest(t: Tables, keyHash: string, record: string): Statement {
+  return sql`update ${t.idempotency} set value = ${record} where key_hash = ${keyHash}`;
+}
+
+export function deleteRequest(t: Tables, keyHash: string): Statement {
+  return sql`delete from ${t.idempotency} where key_hash = ${keyHash}`;
+}
+
+export function readRequest(t: Tables, keyHash: string) {
+  return sql`select ${columnsOf('idempotency', ['value'])} from ${t.idempotency} where key_hash = ${keyHash}`;
 }

@@ -1,20 +1,25 @@
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { ClaimKeyAnswer, IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
+import type { RequestRecords } from '../../core/contracts/request-records.ts';
 import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
 import {
   claimKey,
   completeKey,
+  deleteRequest,
+  insertRequest,
   pruneKeys,
   readKey,
+  readRequest,
   releaseKey,
+  updateRequest,
   type ClaimRow,
   type KeyRequest,
 } from '../sql/idempotency.ts';
 import type { Session } from '../sql/session.ts';
 
-/** Stores the idempotency keys of `job.once`. */
-export class MikroOrmIdempotencyStore implements IdempotencyStore {
+/** Stores the idempotency keys of `job.once` and of the dashboard's forms. */
+export class MikroOrmIdempotencyStore implements IdempotencyStore, RequestRecords {
   readonly #session: Session;
   readonly #clock: Clock;
 
@@ -69,6 +74,20 @@ export class MikroOrmIdempotencyStore implements IdempotencyStore {
 
   async pruneKeys(limit: number): Promise<number> {
     return (await this.#session.write(pruneKeys(this.#session.tables, limit, this.#clock.now()))).length;
+  }
+
+  async addRequest(key: string, record: string, expiresAt: Micros): Promise<boolean> {
+    return (await this.#session.write(insertRequest(this.#session.tables, key, record, expiresAt))).length > 0;
+  }
+
+  async setRequest(key: string, record: string | null): Promise<void> {
+    const { tables, write } = this.#session;
+    await write(record === null ? deleteRequest(tables, key) : updateRequest(tables, key, record));
+  }
+
+  async getRequest(key: string): Promise<string | null> {
+    const [found] = await this.#session.read(readRequest(this.#session.tables, key));
+    return found?.value ?? null;
   }
 }
 

@@ -16,6 +16,7 @@ import type {
 } from '../../core/contracts/operator-actions.ts';
 import type { Store } from '../../core/contracts/store.ts';
 import { cancelAndEmit, markSucceededAndEmit, resurrectAndEmit, retryAndEmit } from '../../core/events/event-stream.ts';
+import { onlyIfMatching } from '../../core/internal-api/keys.ts';
 import { cancelledByCaller } from '../../core/job/calling-attempt.ts';
 import { isConvertedBy } from '../../core/job/conversions.ts';
 import { checkDefinition, isDefinition, type AnyDefinition } from '../../core/job/definition.ts';
@@ -200,7 +201,7 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
       return withStores('cancel()', async stores => {
         const key = keyOf(id);
         const { reason, actor } = checkKnown(options, ['reason', 'actor']);
-        const how = { reason: checkedReason(reason), ...actorOf(actor), ...cancelledByCaller() };
+        const how = { reason: checkedReason(reason), ...actorOf(actor), ...cancelledByCaller(), ...guardOf(options) };
         const answer = await cancelAndEmit(stores.jobs, stores.events, key, how);
         await afterCancel(stores, [key], how);
 
@@ -214,7 +215,11 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
       return withStores('retry()', async ({ jobs, events }) => {
         const key = keyOf(id);
         const { at, actor, children } = checkKnown(options, ['at', 'actor', 'children']);
-        const how = { at: at === undefined ? undefined : checkedInstant('at', at), ...actorOf(actor) };
+        const how = {
+          at: at === undefined ? undefined : checkedInstant('at', at),
+          ...actorOf(actor),
+          ...guardOf(options),
+        };
         return isWithChildren(children)
           ? (await requeueWithDescendants(jobs, events, key, { budget: 'rest', ...how })).answer
           : retryAndEmit(jobs, events, key, how);
@@ -225,7 +230,11 @@ export function jobControlOf(scope: string, withStores: WithStores<JobStores>): 
         const key = keyOf(id);
         const { children, redo, ...others } = checkKnown(options, [...knownRepairOptions, 'children', 'redo']);
         const hasChildren = isWithChildren(children);
-        const how = { ...(await checkedRepair(jobs, key, others)), ...(await checkedRedo(jobs, key, redo)) };
+        const how = {
+          ...(await checkedRepair(jobs, key, others)),
+          ...(await checkedRedo(jobs, key, redo)),
+          ...guardOf(options),
+        };
         return hasChildren
           ? ((await requeueWithDescendants(jobs, events, key, { budget: 'fresh', ...how })).answer as ResurrectAnswer)
           : resurrectAndEmit(jobs, events, key, how);
@@ -309,6 +318,12 @@ function repairOf(repaired: Submission): NonNullable<Repair['repair']> {
 /** @throws InvalidOptionError, also for an undefined value, which would widen the condition */
 function conditionOf(onlyIf: JobFilter | undefined): Conditional {
   return onlyIf === undefined ? {} : { onlyIf: checkedFilter(refuseUnset(onlyIf, undefined, 'onlyIf.')) };
+}
+
+/** The result keeps the symbol, by which a requeue tells this condition from the filter of a bulk call. */
+function guardOf(options: object): Conditional {
+  const filter = (options as { readonly [onlyIfMatching]?: JobFilter })[onlyIfMatching];
+  return { ...conditionOf(filter), ...(filter && { [onlyIfMatching]: filter }) };
 }
 
 function actorOf(actor: string | undefined): ActorOption {

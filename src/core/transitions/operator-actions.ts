@@ -17,6 +17,7 @@ import {
   type RetryAnswer,
   type RunNowAnswer,
 } from '../contracts/operator-actions.ts';
+import { onlyIfMatching } from '../internal-api/keys.ts';
 import type { Redo } from '../contracts/step-store.ts';
 import type { CancelledBy } from '../job/calling-attempt.ts';
 import { compensationRefusal } from '../job/cancel-job.ts';
@@ -176,7 +177,7 @@ export function requeue(options: RequeueOptions): OperatorAction<RetryAnswer> {
         context.compensation && compensationRefusal(job, context.compensation, options.redo !== undefined);
       if (refusal) {
         // A bulk call skips the job, as it does one that no longer matches its filter.
-        if (options.onlyIf !== undefined) return { result: 'not_found' };
+        if (options.onlyIf !== undefined && !(onlyIfMatching in options)) return { result: 'not_found' };
         throw refusal;
       }
       if (options.budget === 'rest') {

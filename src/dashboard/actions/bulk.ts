@@ -15,19 +15,19 @@ import { BadRequestError } from '../http/http-errors.ts';
 import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
 
 export const bulkRetry = bulkAction('bulk-retry', {
-  one: 'The job was requeued.',
+  one: '1 job was requeued.',
   done: '{n} jobs were requeued.',
   none: 'No jobs were requeued: they depend on failed or cancelled jobs, have had an onCancel job, or have changed since the preview.',
   part: '{n} jobs were requeued. {left} remaining: continue below.',
 });
 export const bulkCancel = bulkAction('bulk-cancel', {
-  one: 'The job was cancelled. If it is running, it stops when its handler reacts to the abort signal.',
+  one: '1 job was cancelled. If it is running, it stops when its handler reacts to the abort signal.',
   done: '{n} jobs were cancelled. Running jobs stop when their handlers react to the abort signal.',
   none: 'No jobs were cancelled: they have finished, their cancellation was already requested, or they are onCancel jobs, which you must select or filter by name.',
   part: '{n} jobs were cancelled. {left} remaining: continue below.',
 });
 export const bulkPurge = bulkAction('bulk-purge', {
-  one: 'The job was deleted.',
+  one: '1 job was deleted.',
   done: '{n} jobs were deleted.',
   none: 'No jobs were deleted: other jobs depend on them, or they have changed since the preview.',
   part: '{n} jobs were deleted. {left} remaining: continue below.',
@@ -36,6 +36,7 @@ export const bulkPurge = bulkAction('bulk-purge', {
 /** Shows a preview first, and applies the change when the preview's confirmation form is submitted. */
 function bulkAction(name: BulkName, notices: Readonly<Record<'one' | 'done' | 'part' | 'none', string>>): Action {
   return {
+    hasPreview: true,
     notices: {
       done: { ...successNotice(notices.done), singular: notices.one },
       part: warningNotice(notices.part),

@@ -1,12 +1,23 @@
-import type { Control } from '../../index.ts';
+import { onlyIfMatching } from '../../core/internal-api/keys.ts';
+import type { Control, JobFilter, JobSnapshot } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { cancelOrWithdraw, stepsOf } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl } from '../pages/page.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
-import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
+import {
+  jobResult,
+  successNotice,
+  warningNotice,
+  type Action,
+  type ResultNotice,
+  type ActionResult,
+} from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');
+export const changedNotice = warningNotice(
+  'The job has changed since you opened it. Nothing was changed. Check its current state.',
+);
 const unfinished = warningNotice('The job hasn’t finished yet. Nothing was changed.');
 
 export const compensatedNotice = warningNotice(
@@ -33,14 +44,13 @@ export const retry = jobAction('retry', {
     ...requeueNotices,
     no_starts_left: warningNotice('The job has no attempts left. Retry it with new attempts.'),
     redo_needs_attempts: warningNotice('Steps can be redone only with new attempts. Nothing was changed.'),
-    changed: warningNotice('The job has changed since you opened it. Nothing was changed. Select the steps again.'),
     compensated: compensatedNotice,
   },
-  act: (jobs, id, form, actor) => requeue(jobs, id, form, actor).catch(asCompensated),
+  act: (jobs, id, form, by) => requeue(jobs, id, form, by).catch(asCompensated),
 });
 
-async function requeue(jobs: Control, id: string, form: URLSearchParams, actor: string) {
-  const options = { actor, children: form.get('children') !== 'no' };
+async function requeue(jobs: Control, id: string, form: URLSearchParams, { actor, onlyIf }: By) {
+  const options = { actor, [onlyIfMatching]: onlyIf, children: form.get('children') !== 'no' };
   const keepsBudget = form.get('budget') === 'rest';
   if (!form.has('redo')) {
     return keepsBudget ? jobs.retry(id, options) : jobs.resurrect(id, options);
@@ -81,7 +91,7 @@ export const runNow = jobAction('run-now', {
     not_queued: warningNotice('The job is no longer queued.'),
     not_found: notFound,
   },
-  act: (jobs, id, _, actor) => jobs.runNow(id, { actor }),
+  act: (jobs, id, _, by) => jobs.runNow(id, by),
 });
 
 export const cancel = jobAction('cancel', {
@@ -92,9 +102,10 @@ export const cancel = jobAction('cancel', {
     finished: warningNotice('The job has already finished.'),
     not_found: notFound,
   },
-  act: (jobs, id, form, actor) => {
+  act: (jobs, id, form, { actor, onlyIf }) => {
     const reason = form.get('reason')?.trim();
-    return cancelOrWithdraw(jobs, id, { actor, ...(reason && { reason }) });
+    const options = { actor, [onlyIfMatching]: onlyIf, ...(reason && { reason }) };
+    return cancelOrWithdraw(jobs, id, options);
   },
 });
 
@@ -105,40 +116,54 @@ export const markSucceeded = jobAction('mark-succeeded', {
     not_finished: unfinished,
     not_found: notFound,
   },
-  act: (jobs, id, _, actor) => jobs.markSucceeded(id, { actor }),
+  act: (jobs, id, _, by) => jobs.markSucceeded(id, by),
 });
 
-export const purge: Action = {
+export const purge = jobAction('purge', {
   notices: {
     purged: successNotice('The job was deleted, with its payload, attempts and errors.'),
     kept: warningNotice('The job wasn’t deleted: it hasn’t finished, or another job depends on it.'),
+    not_found: notFound,
   },
-  run: async (context, form) => {
-    const { scope, id } = jobKeyFromUrl(context);
+  act: async (jobs, id, form, { actor, onlyIf }) => {
     const isConfirmed = form.get('confirmed') === 'yes';
-    const { affected } = isConfirmed
-      ? await context.authorized.in(scope).purge({ ids: [id] }, { limit: 1, actor: context.access.actor })
-      : { affected: 0 };
-
-    return affected === 1
-      ? { to: { page: 'jobs' }, code: 'purge.purged' }
-      : { to: { page: 'job', scope, id }, code: 'purge.kept' };
+    const filter = { ids: [id], ...onlyIf };
+    return isConfirmed && (await jobs.purge(filter, { limit: 1, actor })).affected === 1 ? 'purged' : 'kept';
   },
-};
+});
+
+interface By {
+  readonly actor: string;
+  readonly onlyIf?: JobFilter | undefined;
+}
 
 interface JobActionOptions<Code extends string> {
   readonly notices: Readonly<Record<Code, ResultNotice>>;
-  readonly act: (jobs: Control, id: string, form: URLSearchParams, actor: string) => Promise<Code>;
+  readonly act: (jobs: Control, id: string, form: URLSearchParams, by: By) => Promise<NoInfer<Code> | 'changed'>;
 }
 
-/** Creates an action on the job that the page's URL identifies. */
+/** Creates an action on the job that the page's URL identifies. A form with a `revision` applies only to that one. */
 function jobAction<Code extends string>(name: ActionName, { notices, act }: JobActionOptions<Code>): Action {
   return {
-    notices,
+    notices: { ...notices, changed: changedNotice },
     run: async (context, form): Promise<ActionResult> => {
-      const { scope, id } = jobKeyFromUrl(context);
-      const result = await act(context.authorized.in(scope), id, form, context.access.actor);
-      return { to: { page: 'job', scope, id }, code: `${name}.${result}` };
+      const key = jobKeyFromUrl(context);
+      const jobs = context.authorized.in(key.scope);
+      const job = form.has('revision') ? await jobs.get(key.id) : undefined;
+      if (job !== undefined && String(job?.revision) !== form.get('revision')) {
+        return jobResult(key, `${name}.${job === null ? 'not_found' : 'changed'}`);
+      }
+
+      const onlyIf = job ? sameOutcomeAs(job) : undefined;
+      const code: string = await act(jobs, key.id, form, { actor: context.access.actor, onlyIf });
+      const result = jobResult(key, `${name}.${onlyIf && code === 'not_found' ? 'changed' : code}`);
+      return code === 'purged' ? { ...result, to: { page: 'jobs' } } : result;
     },
   };
+}
+
+/** Matches a finished job until it is requeued, which may happen between the check of its revision and the write. */
+export function sameOutcomeAs({ state, finishedAt }: Pick<JobSnapshot, 'state' | 'finishedAt'>): JobFilter | undefined {
+  // Add 1 ms, because stored times have microseconds.
+  return finishedAt === null ? undefined : { states: [state], finishedBefore: new Date(finishedAt.getTime() + 1) };
 }

@@ -35,9 +35,11 @@ function keyAction(name: ActionName, done: string, change: Change): Action {
   return {
     notices: { done: successNotice(done) },
     run: async ({ authorized, access, query }, form) => {
-      await change(authorized.allScopes().limits, keyIn(form), { actor: access.actor }, form);
+      const key = keyIn(form);
+      await change(authorized.allScopes().limits, key, { actor: access.actor }, form);
 
-      return { to: { page: 'limits', key: query.get('key'), after: query.get('after') }, code: `${name}.done` };
+      const to = { page: 'limits', key: query.get('key'), after: query.get('after') } as const;
+      return { to, code: `${name}.done`, target: `Key ${key}` };
     },
   };
 }

@@ -10,14 +10,14 @@ export const pauseQueue: Action = {
   },
   run: async ({ authorized, access, query }, form) => {
     const enteredName = form.get('typed')?.trim();
-    const { awaiting, queued, running } = await authorized
-      .allScopes()
-      .queues.pause(enteredName ?? queueIn(form), { actor: access.actor });
+    const queue = enteredName ?? queueIn(form);
+    const { awaiting, queued, running } = await authorized.allScopes().queues.pause(queue, { actor: access.actor });
     const isEmpty = awaiting + queued + running === 0;
 
     return {
       to: { page: 'queues', from: query.get('from') },
       code: enteredName !== undefined && isEmpty ? 'pause-queue.empty' : 'pause-queue.done',
+      target: `Queue ${queue}`,
     };
   },
 };
@@ -56,7 +56,11 @@ function queueAction(name: ActionName, done: string, change: Change): Action {
     run: async ({ authorized, access, query }, form) => {
       await change(authorized.allScopes().queues, queueIn(form), { actor: access.actor }, form);
 
-      return { to: { page: 'queues', from: query.get('from') }, code: `${name}.done` };
+      return {
+        to: { page: 'queues', from: query.get('from') },
+        code: `${name}.done`,
+        target: `Queue ${queueIn(form)}`,
+      };
     },
   };
 }

@@ -39,7 +39,11 @@ function recurringAction(name: ActionName, done: ResultNotice, change: Change): 
       }
 
       const to = await change(authorized.in(scope).recurring, { scope, id }, access.actor);
-      return to === null ? { to: { page: 'recurring' }, code: `${name}.gone` } : { to, code: `${name}.done` };
+      return {
+        to: to ?? { page: 'recurring' },
+        code: `${name}.${to ? 'done' : 'gone'}`,
+        target: `Recurring job ${id}`,
+      };
     },
   };
 }

@@ -9,14 +9,15 @@ import {
 } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { conversionFor } from '../../core/internal-api/conversions.ts';
+import { onlyIfMatching } from '../../core/internal-api/keys.ts';
 import { definitionOf, jobKeyFromUrl, type Context } from '../pages/page.ts';
 import { compacted } from '../../admin/operator/redaction/json-text.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
 import { BadRequestError, NotFoundError } from '../http/http-errors.ts';
 import { redacted, withoutSecrets } from '../../admin/operator/redaction/secrets.ts';
 import { restored } from './restore-secrets.ts';
-import { successNotice, warningNotice, type Action } from './action.ts';
-import { compensatedNotice, duplicateNotice } from './job.ts';
+import { jobResult, successNotice, warningNotice, type Action } from './action.ts';
+import { changedNotice, compensatedNotice, duplicateNotice, sameOutcomeAs } from './job.ts';
 
 /**
  * Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes.
@@ -35,7 +36,7 @@ export const repair: Action = {
     not_finished: warningNotice('The job is running. Cancel it first, and wait until it has stopped.'),
     compensated: compensatedNotice,
     duplicate: duplicateNotice,
-    not_found: warningNotice('The job no longer exists.'),
+    not_found: changedNotice,
   },
   run: async (context, form) => {
     const { scope, id } = jobKeyFromUrl(context);
@@ -45,7 +46,7 @@ export const repair: Action = {
       throw new NotFoundError();
     }
     if (job.state === 'running') {
-      return { to: { page: 'job', scope, id }, code: 'repair.not_finished' };
+      return jobResult(job, 'repair.not_finished');
     }
 
     if (form.has('revision') && form.get('revision') !== String(job.revision)) {
@@ -59,13 +60,11 @@ export const repair: Action = {
       return editView(context, job, { form, fieldError: toFieldError(error, context, job) });
     }
 
-    const { actor } = context.access;
+    const options = { ...changes, actor: context.access.actor, [onlyIfMatching]: sameOutcomeAs(job) };
     const result =
-      job.finishedAt === null
-        ? await jobs.repair(id, { ...changes, actor })
-        : await jobs.resurrect(id, { ...changes, actor }).catch(asCompensated);
+      job.finishedAt === null ? await jobs.repair(id, options) : await jobs.resurrect(id, options).catch(asCompensated);
 
-    return { to: { page: 'job', scope, id }, code: `repair.${result}` };
+    return jobResult(job, `repair.${result}`);
   },
 };
 

@@ -7,7 +7,7 @@ import { definitionOf, jobKeyFromUrl, type Context, type View } from '../pages/p
 import { stepsOf } from '../../admin/operator/queries/job.ts';
 import { redacted } from '../../admin/operator/redaction/secrets.ts';
 import { StepRedactor } from '../../admin/operator/redaction/values.ts';
-import { successNotice, warningNotice, type Action } from './action.ts';
+import { jobResult, successNotice, warningNotice, type Action } from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');
 
@@ -27,7 +27,7 @@ export const signal: Action = {
   run: async (context, form) => {
     const { scope, id } = jobKeyFromUrl(context);
     const jobs = context.authorized.in(scope);
-    const result = (code: string) => ({ to: { page: 'job', scope, id }, code: `signal.${code}` }) as const;
+    const result = (code: string) => jobResult({ scope, id }, `signal.${code}`);
     const job = await jobs.get(id, { payload: true });
     const all = await stepsOf(jobs, id);
     const step = all[Number(form.get('step')) - 1];
@@ -94,10 +94,6 @@ export const cancelWorkflow: Action = {
     const options = { actor: context.access.actor };
     const { job, descendants } = await context.authorized.in(scope).cancelWorkflow(id, options);
 
-    return {
-      to: { page: 'job', scope, id },
-      code: `cancel-workflow.${job === 'not_found' ? job : 'done'}`,
-      n: descendants,
-    };
+    return { ...jobResult({ scope, id }, `cancel-workflow.${job === 'not_found' ? job : 'done'}`), n: descendants };
   },
 };

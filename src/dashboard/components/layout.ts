@@ -29,6 +29,7 @@ export function layout({ context, view, menu, nonce, resultNotice }: Frame): Htm
     title: `${view.title} · ${options.title}`,
     nonce,
     refresh: view.refresh ?? 5,
+    hasFailed: (view.status ?? 200) >= 500 && view.refresh !== 0,
     body: html` <a class="skip" href="#main">Skip to content</a>
       <header class="bar">
         <a class="brand" href="?">${untrustedText(options.title)}</a>
@@ -113,13 +114,15 @@ interface Document {
   readonly title: string;
   readonly nonce: string;
   readonly refresh: number;
+  /** Whether this is an error page, which the script replaces as a whole once its auto-refresh succeeds. */
+  readonly hasFailed: boolean;
   readonly body: Content;
 }
 
 /** The script is in `<head>` because it sets the color scheme before the first paint. */
-function documentOf({ title, nonce, refresh, body }: Document): Html {
+function documentOf({ title, nonce, refresh, hasFailed, body }: Document): Html {
   return html`<!doctype html>
-    <html lang="en" data-refresh="${refresh}">
+    <html lang="en" data-refresh="${refresh}" ${hasFailed && html`data-failed`}>
       <head>
         <meta charset="utf-8" />
         <meta name="viewport" content="width=device-width, initial-scale=1" />

@@ -58,7 +58,7 @@ export const jobPage: Page = {
             <p>${waitExplanation(why, steps, now) ?? stateExplanation(why, job, family, context, redactText)}</p>
             ${stepAdvice(job, steps)} ${held && heldMemberExplanation(job.scope, held)}
             ${note && html`<p>${renderRedacted(note)}</p>`} ${state === 'running' && progressOf(job, options)}
-            ${state === 'interrupted' && completionPrompt(access)} ${copyLinks(job, audit)}
+            ${state === 'interrupted' && completionPrompt(access, job)} ${copyLinks(job, audit)}
           </section>
           <div>${job.failure !== undefined && failureCard(scope, job.failure, renderRedacted)}</div>
           <div data-live="result">${result !== null && resultCard(result)}</div>
@@ -121,9 +121,10 @@ function timestampText({ state, finishedAt, createdAt }: JobDetails, now: Date):
 }
 
 /** Asks whether an interrupted job's work was completed, which only an operator can determine. */
-function completionPrompt(access: Access): Content {
-  const yes = actionButton({ access, action: 'mark-succeeded', label: 'Yes, mark as succeeded' });
-  const no = actionButton({ access, action: 'retry', label: 'No, retry' });
+function completionPrompt(access: Access, { revision }: JobDetails): Content {
+  const fields = { revision };
+  const yes = actionButton({ access, action: 'mark-succeeded', label: 'Yes, mark as succeeded', fields });
+  const no = actionButton({ access, action: 'retry', label: 'No, retry', fields });
 
   return (yes ?? no) && html`<div class="question row"><strong>Was the work completed?</strong> ${yes} ${no}</div>`;
 }

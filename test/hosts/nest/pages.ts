@@ -70,7 +70,7 @@ export async function checkPages(): Promise<void> {
   assert.equal((await fetch(`${url}/admin/jobs`, { headers: { connection: 'close' } })).status, 403);
   const page = `${url}/admin/jobs?page=job&scope=&id=to-cancel`;
   assert.match(await (await fetch(page, { headers })).text(), /card\.charge/);
-  const body = new URLSearchParams({ action: 'cancel' });
+  const body = new URLSearchParams({ request: crypto.randomUUID(), action: 'cancel' });
   const cancelled = await fetch(page, { method: 'POST', body, headers, redirect: 'manual' });
   assert.equal(cancelled.status, 303, await cancelled.text());
   assert.equal((await app.get(Jobs).get('to-cancel'))!.state, 'cancelled');

@@ -61,7 +61,7 @@ async function checkForm(address, fromThePage) {
   const id = `${address}?&+100%`;
   await jobs.submit(sendMail.create({}, { id }));
   const page = new URL(`?${new URLSearchParams({ page: 'job', scope: '', id })}`, address);
-  const body = new URLSearchParams({ action: 'cancel', reason: 'ä & ö' });
+  const body = new URLSearchParams({ request: crypto.randomUUID(), action: 'cancel', reason: 'ä & ö' });
   const send = headers => fetch(page, { method: 'POST', headers, body, redirect: 'manual' });
 
   assert.equal((await send(fromThePage)).status, 403);

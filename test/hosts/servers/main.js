@@ -120,7 +120,7 @@ async function check(address, what) {
   const done = await fetch(page, {
     method: 'POST',
     headers: { 'sec-fetch-site': 'same-origin' },
-    body: new URLSearchParams({ action: 'cancel', reason: 'ä & ö' }),
+    body: new URLSearchParams({ request: crypto.randomUUID(), action: 'cancel', reason: 'ä & ö' }),
   });
   assert.ok(done.url.startsWith(`${address}?page=job`), `${what}: ${done.url}`);
   assert.match(await done.text(), /The job was cancelled and won’t start/, what);

@@ -100,7 +100,8 @@ export async function masksOf(
   for (const slice of slicesOf([...distinct.values()], jobsPerRead)) {
     const jobs = await nullIfTooSlow(source.unfiltered().admin.detailsOfAll(slice));
     if (jobs === null) return () => restrictedMask;
-    for (const job of jobs) masks.set(nameOf(job), job.payload.length > maxListedBytes ? restrictedMask : maskOf(reader, job));
+    for (const job of jobs)
+      masks.set(nameOf(job), job.payload.length > maxListedBytes ? restrictedMask : maskOf(reader, job));
   }
 
   return key => masks.get(nameOf(key)) ?? ifDeleted;

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import type { AuditEntry, JobDetails } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
@@ -7,7 +6,6 @@ import { dropdown } from '../elements.ts';
 import { actionForm } from '../form.ts';
 import { age } from '../time.ts';
 
-/** The form carries the copy's id, so sending it twice makes one copy. */
 export function runAgainForm(
   { access, now }: Pick<Context, 'access' | 'now'>,
   { name, state }: JobDetails,
@@ -23,12 +21,7 @@ export function runAgainForm(
     ${state !== 'succeeded' && forceField}
     <button class="button danger">Run again</button>`;
 
-  const fields = { copy: randomUUID() };
-  return dropdown(
-    'Run again…',
-    'plain',
-    actionForm({ access, action: 'run-again', className: 'stack', fields, content }),
-  );
+  return dropdown('Run again…', 'plain', actionForm({ access, action: 'run-again', className: 'stack', content }));
 }
 
 const forceField = html`<p>

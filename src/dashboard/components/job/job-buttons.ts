@@ -39,6 +39,7 @@ export function jobButtons(
   // instead. It has no options, so a job with steps to redo gets the retry form too.
   const hasCompletionPrompt = state === 'interrupted';
   const [parent] = state === 'cancelled' ? deadParents(job, family) : [];
+  const fields = { revision: job.revision };
   const edit = html`<a class="button" href="${linkTo({ page: 'edit', scope, id })}">Edit…</a>`;
 
   return [
@@ -46,20 +47,20 @@ export function jobButtons(
       nextRunAt > now &&
       // Running a job now skips no wait.
       awaitedStep(why, steps.all) === undefined &&
-      actionButton({ access, action: 'run-now', label: 'Run now', kind: 'primary' }),
+      actionButton({ access, action: 'run-now', label: 'Run now', kind: 'primary', fields }),
     isOffered('retry') && (!hasCompletionPrompt || steps.all.length > 0) && retryForm(access, job, family, steps),
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
     access.mayDo('signal') && signalButton(access, definitionOf(options, job), why, steps),
     isOffered('run-again') && runAgainForm({ access, now }, job, { audit, hasSteps: steps.all.length > 0 }),
     isOffered('repair') && edit,
-    isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access),
-    isOffered('cancel') && cancelForm(access, state, pendingMembers(steps.all)),
+    isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access, fields),
+    isOffered('cancel') && cancelForm(access, job, pendingMembers(steps.all)),
     access.mayDo('cancel-workflow') &&
       !isOffered('cancel') &&
       pendingMembers(steps.all) > 0 &&
       cancelWorkflowForm(access),
-    isOffered('purge') && purgeForm(access),
+    isOffered('purge') && purgeForm(access, fields),
   ];
 }
 
@@ -69,8 +70,9 @@ function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFami
     ({ id, failureReason }) => id !== job.id && failureReason === 'cancelled_by_parent',
   ).length;
   const left = job.state === 'failed' ? job.attemptLimit - job.attemptCount : 0;
+  const fields = { revision: job.revision };
   if (children === 0 && left <= 0 && steps.all.length === 0) {
-    return actionButton({ access, action: 'retry', label: 'Retry', kind: 'primary' });
+    return actionButton({ access, action: 'retry', label: 'Retry', kind: 'primary', fields });
   }
 
   const others = children === 1 ? 'dependent job that was' : `${children} dependent jobs that were`;
@@ -81,15 +83,16 @@ function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFami
       access,
       action: 'retry',
       className: 'stack',
+      fields,
       content: html` ${children > 0 && checkbox('children', 'no', `Leave out the ${others} cancelled as a result`)}
         ${left > 0 && checkbox('budget', 'rest', `Use only the ${left} remaining ${left === 1 ? 'attempt' : 'attempts'}`)}
-        ${steps.all.some(({ isStored }) => isStored) && redoFields(job, { ...steps, shown: steps.shown.filter(({ isStored }) => isStored) })}
+        ${steps.all.some(({ isStored }) => isStored) && redoFields({ ...steps, shown: steps.shown.filter(({ isStored }) => isStored) })}
         <button class="button primary">Retry</button>`,
     }),
   );
 }
 
-function redoFields({ revision }: JobDetails, { all, shown, redactor }: StepList): Html {
+function redoFields({ all, shown, redactor }: StepList): Html {
   return html`<fieldset class="redo">
     <legend>Steps to redo</legend>
     <p class="quiet">
@@ -97,7 +100,6 @@ function redoFields({ revision }: JobDetails, { all, shown, redactor }: StepList
       ${all.some(({ name }) => name.includes(':')) && 'A name without a suffix selects its suffixed steps too.'}
       ${shown.length < all.filter(({ isStored }) => isStored).length && 'Only the steps on this page are listed.'}
     </p>
-    <input type="hidden" name="revision" value="${revision}" />
     <div>${shown.map(({ number, name }) => checkbox('redo', String(number), untrustedText(redactor.name(name))))}</div>
   </fieldset>`;
 }
@@ -109,7 +111,7 @@ function checkbox(name: string, value: string, label: Content, isChecked = false
   >`;
 }
 
-function markSucceededForm(access: Context['access']): Html {
+function markSucceededForm(access: Context['access'], fields: { revision: number }): Html {
   return dropdown(
     'Mark as succeeded…',
     'plain',
@@ -117,6 +119,7 @@ function markSucceededForm(access: Context['access']): Html {
       access,
       action: 'mark-succeeded',
       className: 'stack',
+      fields,
       content: html`<p>
           Do this only if you have verified that the work was completed. The job can’t be retried afterwards.
         </p>
@@ -180,7 +183,7 @@ function cancelWorkflowForm(access: Context['access']): Html {
   );
 }
 
-function cancelForm(access: Context['access'], state: JobDetails['state'], members: number): Html {
+function cancelForm(access: Context['access'], { state, finishedAt, revision }: JobDetails, members: number): Html {
   const others = `${numberText(members)} pending batch ${members === 1 ? 'member' : 'members'}`;
 
   return dropdown(
@@ -190,6 +193,8 @@ function cancelForm(access: Context['access'], state: JobDetails['state'], membe
       access,
       action: 'cancel',
       className: 'stack',
+      // An active job is cancelled however far it has come.
+      fields: { revision: finishedAt && revision },
       content: html` <p>
           ${state === 'running' ? 'The job stops when its handler reacts to the abort signal.' : 'The job won’t start. Its dependent jobs are cancelled too.'}
           ${members > 0 && `This also cancels its ${others}.`}
@@ -200,7 +205,7 @@ function cancelForm(access: Context['access'], state: JobDetails['state'], membe
   );
 }
 
-function purgeForm(access: Context['access']): Html {
+function purgeForm(access: Context['access'], fields: { revision: number }): Html {
   return dropdown(
     'Delete…',
     'plain',
@@ -208,7 +213,7 @@ function purgeForm(access: Context['access']): Html {
       access,
       action: 'purge',
       className: 'stack',
-      fields: { confirmed: 'yes' },
+      fields: { ...fields, confirmed: 'yes' },
       content: html`<p>The job will be permanently deleted, with its payload, attempts and errors.</p>
         <button class="button danger">Delete job</button>`,
     }),

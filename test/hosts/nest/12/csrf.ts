@@ -56,7 +56,7 @@ const cancelWith = (_csrf: string) =>
     method: 'POST',
     redirect: 'manual',
     headers: { cookie: secret, 'sec-fetch-site': 'same-origin', connection: 'close' },
-    body: new URLSearchParams({ action: 'cancel', _csrf }),
+    body: new URLSearchParams({ request: crypto.randomUUID(), action: 'cancel', _csrf }),
   });
 assert.equal((await cancelWith('wrong')).status, 403);
 assert.equal((await cancelWith(token)).status, 303);

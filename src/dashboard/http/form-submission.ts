@@ -1,0 +1,85 @@
+import { createHash } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Clock, Micros } from '../../core/basics/clock.ts';
+import type { RequestRecords } from '../../core/contracts/request-records.ts';
+import type { Access } from '../access/access.ts';
+import type { Outcome } from '../actions/action.ts';
+
+/** What is stored of a submitted form. */
+export interface RequestRecord {
+  /** When the action started or, once it has an outcome, ended. */
+  readonly at: Micros;
+  /** Absent while the action runs, and if its process died. Null if it threw. */
+  readonly outcome?: Outcome | null;
+}
+
+const keptMicros = 24 * 3600 * 1e6;
+/** Less than the 30 s after which many proxies give up. */
+const maxWaitMs = 20_000;
+const pollMs = 50;
+
+/**
+ * The fields that describe the state in which a page was rendered. They are no part of a form's identity, because Back
+ * renders the page again, in the state that the first submission has left.
+ */
+const stateFields = ['revision', 'step', 'since', 'until', 'most', 'count', 'next', 'told'];
+
+/** Identifies a submission by its page's request id, its URL and what the user has chosen or typed. */
+export function submissionId({ requestId, formFields }: Access, query: URLSearchParams, form: URLSearchParams): string {
+  // A CSRF token may differ each time that the page is rendered.
+  const ignored = [...stateFields, ...formFields.map(([name]) => name)];
+  const identifying = (params: URLSearchParams) => [...params].filter(([name]) => !ignored.includes(name));
+
+  return hashOf([requestId, identifying(query), identifying(form)]).slice(0, 32);
+}
+
+/** One user's submission of one form, as all processes see it. */
+export class FormSubmission {
+  readonly #records: RequestRecords;
+  readonly #clock: Clock;
+  readonly #key: string;
+
+  /** The actor is part of the key, so that a link can't show one user a result that another has worded. */
+  constructor(records: RequestRecords, clock: Clock, actor: string, id: string) {
+    this.#records = records;
+    this.#clock = clock;
+    this.#key = hashOf(['dashboard request', actor, id]);
+  }
+
+  /** Returns whether this request is the first, and so may run the action. */
+  claim(): Promise<boolean> {
+    const at = this.#clock.now();
+    return this.#records.addRequest(this.#key, JSON.stringify({ at }), at + keptMicros);
+  }
+
+  /** @param outcome null if the action threw, and may have changed something */
+  finish(outcome: Outcome | null): Promise<void> {
+    return this.#records.setRequest(this.#key, JSON.stringify({ at: this.#clock.now(), outcome }));
+  }
+
+  /** Frees the claim of an action that has changed nothing, so that the form can be submitted again. */
+  release(): Promise<void> {
+    return this.#records.setRequest(this.#key, null);
+  }
+
+  async read(): Promise<RequestRecord | null> {
+    return JSON.parse((await this.#records.getRequest(this.#key)) ?? 'null') as RequestRecord | null;
+  }
+
+  /** Waits a limited time for the first request to end. Returns null if that has released its claim. */
+  async awaitFirst(): Promise<RequestRecord | null> {
+    const deadline = performance.now() + maxWaitMs;
+    for (;;) {
+      const record = await this.read();
+      const isRunning = record !== null && record.outcome === undefined;
+      if (!isRunning || this.#clock.now() - record.at > maxWaitMs * 1000 || performance.now() > deadline) {
+        return record;
+      }
+      await delay(pollMs);
+    }
+  }
+}
+
+function hashOf(parts: readonly unknown[]): string {
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex');
+}

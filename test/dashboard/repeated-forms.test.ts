@@ -1,0 +1,197 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import type { MikroOrmJobStore } from '../../src/adapter/store/job-store.ts';
+import { aSubmission, useJobs } from '../support/builders.ts';
+import { forEachDriver } from '../support/orm.ts';
+import { failJob } from './support/failed-job.ts';
+import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
+
+const logger = { info: () => {}, warn: () => {}, error: () => {} };
+const job = { page: 'job', scope: '', id: 'a' };
+const queues = { page: 'queues' };
+const runNightly = { action: 'run-recurring', scope: '', id: 'nightly', request: 'r' };
+const nightly = { cron: '0 3 * * *', timeZone: 'UTC', job: aSubmission() };
+
+/** The hidden fields of the page's form for an action. */
+function formOf({ text }: Answer, action: string): Record<string, string> {
+  const form = text.split('<form').find(each => each.includes(`name="action" value="${action}"`))!;
+  const fields = form.split('</form>')[0]!.matchAll(/type="hidden" name="(\w+)" value="([^"]*)"/g);
+
+  return Object.fromEntries([...fields].map(([, name, value]) => [name!, textOf(value!)]));
+}
+
+forEachDriver(driver => {
+  const on = useJobs(driver);
+  // A visitor creates a dashboard for each request, so requests share only the database.
+  const visitor = new Visitor(on, { logger });
+  const execute = (statement: string) => on.orm.em.fork().execute(statement);
+  const stateOfJob = async () => (await on.jobs.get('a'))?.state;
+
+  async function failAgain(): Promise<void> {
+    const attempt = (await on.store.tryStart({ scope: '', id: 'a' }, 'executor-1'))!;
+    on.clock.advance(1);
+    await on.store.settle([
+      { ...attempt, progress: null, outcome: 'failed', failureReason: 'attempts_exhausted', error: 'again' },
+    ]);
+  }
+
+  async function withoutTable<T>(table: string, work: () => Promise<T>): Promise<T> {
+    await execute(`alter table ${table} rename to absent`);
+    return work().finally(() => execute(`alter table absent rename to ${table}`));
+  }
+
+  beforeEach(() => execute('delete from durable_idempotency_claim'));
+
+  test('concurrent submissions of a form enqueue one job, and all show it', async () => {
+    await on.jobs.recurring.upsert('nightly', nightly);
+
+    const answers = await Promise.all([1, 2, 3].map(() => visitor.post({ page: 'recurring' }, runNightly)));
+
+    const { jobs } = await on.jobs.admin.list();
+    expect(jobs).toHaveLength(1);
+    for (const answer of answers) {
+      expect(await visitor.resultOf(answer)).toEqual({
+        to: `?page=job&scope=&id=${jobs[0]!.id}`,
+        notice: 'Recurring job nightly: The recurring job enqueued this job.',
+      });
+    }
+  });
+
+  test('a form that Back has rendered with a new revision and CSRF token is a repeat, and says so', async () => {
+    await failJob(on, aSubmission({ id: 'a' }));
+    const open = async (token: string) =>
+      formOf(await visitor.get(job, { ...everything, formFields: { token } }), 'retry');
+    const send = (form: Record<string, string>) =>
+      visitor.post(job, form, { ...everything, formFields: { token: '' } });
+    const first = await open('1');
+    await send(first);
+    await failAgain();
+    on.clock.advance(120_000);
+
+    const repeat = await send({ ...(await open('2')), request: first.request! });
+
+    expect(await stateOfJob()).toBe('failed');
+    expect(await visitor.noticeOf(repeat)).toMatch(/already submitted 2 min ago .*Job a: The job was requeued/);
+    expect(await visitor.noticeOf(await send(await open('3')))).toBe('Job a: The job was requeued.');
+  });
+
+  test('the forms of one page are applied independently', async () => {
+    for (const queue of ['one', 'two']) {
+      const answer = await visitor.post(queues, { action: 'pause-queue', queue, request: 'r' });
+      expect(await visitor.noticeOf(answer)).toContain(`Queue ${queue}: The queue is paused`);
+    }
+  });
+
+  test('a preview keeps its page’s id, and its repeated confirmation reports the first count', async () => {
+    await failJob(on, aSubmission({ id: 'a' }));
+    const selection = { action: 'bulk-purge', job: JSON.stringify(['', 'a']), request: 'r' };
+    const confirm = async (preview: Answer) => {
+      return visitor.noticeOf(await visitor.post({ page: 'jobs' }, { ...formOf(preview, 'bulk-purge'), typed: '1' }));
+    };
+    const first = await visitor.post({ page: 'jobs' }, selection);
+    on.clock.advance(1);
+    const second = await visitor.post({ page: 'jobs' }, selection);
+
+    expect([await confirm(first), await confirm(second)]).toEqual(['1 job was deleted.', '1 job was deleted.']);
+  });
+
+  test('a rejected form is rejected again, and a form without a request id asks for a reload', async () => {
+    await on.jobs.submit(aSubmission({ id: 'a' }));
+    const twice = async (...args: Parameters<Visitor['post']>) => {
+      return [(await visitor.post(...args)).status, (await visitor.post(...args)).status];
+    };
+
+    expect(await twice(queues, { action: 'limit-queue', queue: 'q', cap: 'x', request: 'r' })).toEqual([400, 400]);
+    expect(await twice(job, { action: 'repair', priority: 'x', request: 'r' })).toEqual([422, 422]);
+    const { status, text } = await visitor.post(job, { action: 'cancel', request: [] });
+    expect([status, textOf(text)]).toEqual([400, expect.stringMatching(/Nothing was changed.*reload/)]);
+    expect(await stateOfJob()).toBe('queued');
+  });
+
+  test('only its own actor sees a result, until the record is pruned after a day', async () => {
+    const answer = await visitor.post(queues, { action: 'resume-queue', queue: 'Call 555-0100' });
+
+    expect(await visitor.noticeOf(answer, { ...everything, actor: 'ben' })).toBe('');
+    expect(await visitor.noticeOf(answer)).toContain('555-0100');
+    on.clock.advance(24 * 3600_000);
+    expect(await (on.store as MikroOrmJobStore).idempotency.pruneKeys(10)).toBe(1);
+  });
+
+  test.each(['retry', 'mark-succeeded', 'cancel', 'purge'])('%s refuses a job that has failed again', async action => {
+    await failJob(on, aSubmission({ id: 'a' }));
+    const form = formOf(await visitor.get(job), action);
+    await on.jobs.resurrect('a');
+    await failAgain();
+
+    expect(await visitor.noticeOf(await visitor.post(job, form))).toContain('Job a: The job has changed');
+    expect(await stateOfJob()).toBe('failed');
+    await visitor.post(job, formOf(await visitor.get(job), action));
+    expect(await stateOfJob()).not.toBe('failed');
+  });
+
+  test.each(['retry', 'mark-succeeded', 'cancel', 'purge'])(
+    '%s refuses a job that fails again after the check',
+    async action => {
+      await failJob(on, aSubmission({ id: 'a' }));
+      const form = formOf(await visitor.get(job), action);
+      let isFirstRead = true;
+      const scope = (name: string) => {
+        const scoped = on.jobs.scope(name);
+        const get = async (...args: Parameters<typeof scoped.get>) => {
+          const read = await scoped.get(...args);
+          if (isFirstRead) await on.jobs.resurrect('a').then(failAgain);
+          isFirstRead = false;
+          return read;
+        };
+        return { ...scoped, get };
+      };
+      const jobs = Object.create(on.jobs, { scope: { value: scope } }) as typeof on.jobs;
+
+      await new Visitor({ jobs, clock: on.clock }).post(job, form);
+
+      expect([isFirstRead, await stateOfJob()]).toEqual([false, 'failed']);
+    },
+  );
+
+  test('a form whose claim fails says that it wasn’t applied, and can be submitted again', async () => {
+    await on.jobs.submit(aSubmission({ id: 'a' }));
+    const cancel = () => visitor.post(job, { action: 'cancel', request: 'r' });
+
+    const { status, text } = await withoutTable('durable_idempotency_claim', cancel);
+
+    expect([status, await stateOfJob()]).toEqual([500, 'queued']);
+    expect(textOf(text)).toContain('The action was not applied');
+    expect(text).toContain('data-refresh="0"');
+    expect(text).not.toMatch(/retries automatically|data-failed/);
+    expect(await visitor.noticeOf(await cancel())).toContain('The job was cancelled');
+  });
+
+  test('an action that throws may have been applied, and doesn’t run again', async () => {
+    await on.jobs.submit(aSubmission({ id: 'a' }));
+    const cancel = () => visitor.post(job, { action: 'cancel', request: 'r' });
+
+    const answers = [await withoutTable('durable_job_audit', cancel), await cancel()];
+
+    expect(answers.map(({ status }) => status)).toEqual([500, 409]);
+    answers.forEach(({ text }) => expect(textOf(text)).toMatch(/may have been applied.*Check the current state/));
+    expect(await stateOfJob()).toBe('queued');
+  });
+
+  test('the claim of a process that has died doesn’t run again', async () => {
+    await on.jobs.recurring.upsert('nightly', nightly);
+    await visitor.post({ page: 'recurring' }, runNightly);
+    await execute(`update durable_idempotency_claim set value = '{"at":${on.clock.now()}}'`);
+    on.clock.advance(21_000);
+
+    const { text } = await visitor.post({ page: 'recurring' }, runNightly);
+
+    expect(textOf(text)).toContain('may have been applied');
+    expect((await on.jobs.admin.list()).jobs).toHaveLength(1);
+  });
+
+  test('the error page of a GET marks itself for the script to replace', async () => {
+    const { text } = await withoutTable('durable_job_audit', () => visitor.get({ page: 'audit' }));
+
+    expect(text).toMatch(/data-refresh="5"\s+data-failed/);
+    expect(textOf(text)).toContain('This page retries automatically.');
+  });
+});
