@@ -115,7 +115,9 @@ function consequences({ name }: BulkPlan, { count, byState }: BulkCounts): Conte
 async function sampleTable(context: Context, targets: readonly BulkTarget[]): Promise<Html> {
   const pages = [];
   for (const { scope, filter } of targets.slice(0, sampleSize)) {
-    pages.push(await context.authorized.list(scope, filter, { limit: sampleSize }));
+    // A group's jobs are close together by finish time, and may be far back by creation time.
+    const order = filter.group === undefined ? undefined : 'ended';
+    pages.push(await context.authorized.list(scope, filter, { limit: sampleSize, order }));
   }
 
   return table({
