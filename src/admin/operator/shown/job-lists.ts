@@ -1,7 +1,10 @@
+import { setImmediate } from 'node:timers/promises';
 import { timeLimited } from '../../../core/internal-api/keys.ts';
 import { InvalidOptionError, type BoundedCount, type JobPage, type PageOptions } from '../../../index.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
-import { shownJobs, type ShownJob } from './job-values.ts';
+import { nullIfTooSlow } from '../queries/too-slow.ts';
+import { maskOf, restrictedMask } from './job-mask.ts';
+import { shownJob, shownJobs, type ShownJob } from './job-values.ts';
 import type { Reader, Source } from './reader.ts';
 
 export interface ShownPage extends JobPage {
@@ -36,6 +39,45 @@ export async function jobPage(
 ): Promise<ShownPage> {
   const { jobs, next, searchedTo } = await storedPage(source, scope, filter, page);
   return { jobs: await shownJobs(source, jobs), next, searchedTo };
+}
+
+/** A job whose stored values match a search, with the masked payload that it runs with. */
+export interface Candidate {
+  readonly job: ShownJob;
+  readonly payload: string;
+}
+
+export interface CandidatePage extends Omit<JobPage, 'jobs'> {
+  readonly candidates: readonly Candidate[];
+}
+
+/** Like `jobPage()`, with payloads of any size, so that a search can keep the jobs that show its match. */
+export async function candidatePage(
+  source: Source,
+  scope: string | null,
+  filter: ListFilter,
+  page: PageOptions,
+): Promise<CandidatePage> {
+  const { jobs, next, searchedTo } = await storedPage(source, scope, filter, page);
+  if (!source.reader.mayReadPayloads || jobs.length === 0) {
+    return { candidates: jobs.map(job => ({ job: shownJob(job, restrictedMask), payload: '' })), next, searchedTo };
+  }
+
+  const together = await nullIfTooSlow(source.for(scope).admin.detailsOfAll(jobs));
+  const candidates = [];
+  for (const row of jobs) {
+    // Masking is synchronous, and so is SQLite: yield to the event loop.
+    await setImmediate();
+    const stored =
+      together?.find(job => job.id === row.id && job.scope === row.scope) ??
+      (await source.in(row.scope).get(row.id, { payload: true }));
+    if (stored === null) continue;
+
+    const how = maskOf(source.reader, stored);
+    candidates.push({ job: shownJob(row, how), payload: how.repairedPayload ?? how.payload });
+  }
+
+  return { candidates, next, searchedTo };
 }
 
 export function storedPage(source: Source, scope: string | null, given: ListFilter, page?: PageOptions) {

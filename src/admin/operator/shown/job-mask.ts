@@ -24,7 +24,12 @@ export interface JobMask {
   readonly value: (json: string, key?: string) => string | null;
 }
 
-export const hiddenPayload = '"‹hidden payload›"';
+/** Whether a shown text has a mask or a placeholder, and so can't serve as a filter or a key. */
+export function isMasked(text: string): boolean {
+  return text.includes('‹hidden');
+}
+
+const hiddenPayload = '"‹hidden payload›"';
 
 /** For a reader without `mayReadPayloads`, and for a job whose payloads aren't known. */
 export const restrictedMask: JobMask = {

@@ -1,8 +1,113 @@
-import type { ExecutorProblem } from '../../../index.ts';
-import { plainMask } from './job-mask.ts';
-import type { Reader } from './reader.ts';
+import { activeExecutors } from '../../../core/internal-api/keys.ts';
+import type {
+  ExecutorProblem,
+  ExecutorSnapshot,
+  LimitControl,
+  Overview,
+  OverviewOptions,
+  Problem,
+  UnknownJobs,
+} from '../../../index.ts';
+import type { RecurringPageOptions } from '../../recurring.ts';
+import { mask } from '../redaction/quoted-values.ts';
+import { masksOf, plainMask } from './job-mask.ts';
+import { asShown, ScopeError, type Reader, type Shown, type Source } from './reader.ts';
+
+export type ShownOverview = Shown<Overview>;
+
+/** The reads about the whole system. Those that pass their result on return only names, states, counts and times. */
+export function monitoringReads(source: Source) {
+  const { reader } = source;
+  const admin = () => source.allScopes().admin;
+
+  return {
+    overview: async (options?: OverviewOptions) => shownOverview(source, await admin().overview(options)),
+    executors: async (options?: { readonly all?: boolean }) => {
+      return (await admin().executors(options)).map(executor => shownExecutor(reader, executor));
+    },
+    /** The jobs and schedules that none of these active executors handles. */
+    unserved: (executors: readonly ExecutorSnapshot[]) => {
+      const unknown: (read: object) => Promise<UnknownJobs[]> = admin().unknown.bind(admin());
+      return unknown({ [activeExecutors]: executors });
+    },
+    lanes: () => admin().lanes(),
+    running: async () => (await admin().counts({ states: ['running'] })).details,
+    statistics: () => admin().statistics(),
+    queues: () => source.allScopes().queues.list(),
+    /** The keys aren't masked: they belong to no single payload, and an action needs the whole key. */
+    limitKeys: async (options?: Parameters<LimitControl['list']>[0]) => {
+      if (!reader.mayReadPayloads) throw new ScopeError(null);
+      return source.allScopes().limits.list(options);
+    },
+    /** One page of all schedules, or all schedules of one scope. A schedule's snapshot has no payload. */
+    recurring: async (scope: string | null, page: RecurringPageOptions = {}) => {
+      const { occurrences } = page;
+      return scope === null
+        ? admin().recurring(page)
+        : { recurring: await source.in(scope).recurring.list({ occurrences }), next: null };
+    },
+  };
+}
+
+async function shownOverview(source: Source, overview: Overview): Promise<ShownOverview> {
+  const { lanes, settings, limitKeys } = overview;
+  const maskFor = await masksOf(
+    source,
+    overview.problems.filter(problem => problem.code === 'key_blocked'),
+  );
+  const problems: Problem[] = [];
+  for (const problem of overview.problems) {
+    problems.push(
+      problem.code === 'key_blocked'
+        ? { ...problem, key: maskFor(problem).text(problem.key) }
+        : await shownTrouble(source, problem),
+    );
+  }
+  const executors = overview.executors.map(executor => shownExecutor(source.reader, executor));
+
+  return asShown({ problems, executors, lanes, settings, ...(limitKeys && { limitKeys }) });
+}
+
+/** Names every code, so that a new problem compiles only after somebody has decided how it is shown. */
+async function shownTrouble(source: Source, problem: Exclude<Problem, { code: 'key_blocked' }>): Promise<Problem> {
+  const { reader } = source;
+
+  switch (problem.code) {
+    case 'lease_expired':
+    case 'executor_unhealthy':
+      return { ...problem, executor: shownExecutor(reader, problem.executor) };
+    case 'messaging_unhealthy': {
+      const executors = problem.executors.map(executor => shownExecutor(reader, executor));
+      return { ...problem, problem: shownProblem(reader, problem.problem), executors };
+    }
+    case 'messages_held':
+    case 'messages_stalled':
+      // Only a message's content tells which part of its key is secret, so the message reads supply the key.
+      return { ...problem, keys: problem.keys.map(held => ({ ...held, key: mask })) };
+    case 'jobs_failed':
+      return problem;
+    case 'schema_missing':
+    case 'database_silent':
+    case 'jobs_orphaned':
+    case 'jobs_unserved':
+    case 'recurring_unserved':
+    case 'recurring_overdue':
+    case 'queue_late':
+    case 'queue_stalled':
+    case 'messages_late':
+    case 'messages_stopped':
+    case 'messages_stuck':
+    case 'messages_dead_lettered':
+      return problem;
+  }
+}
+
+function shownExecutor(reader: Reader, executor: ExecutorSnapshot): Shown<ExecutorSnapshot> {
+  const problems = executor.problems?.map(problem => shownProblem(reader, problem));
+  return asShown({ ...executor, ...(problems && { problems }) });
+}
 
 /** A problem's message may quote an error of the application or the database. */
 export function shownProblem(reader: Reader, { code, message }: ExecutorProblem): ExecutorProblem {
-  return { code, message: reader.mayReadPayloads ? plainMask(reader).text(message) : code };
+  return { code, message: reader.mayReadPayloads ? plainMask(reader).text(message) : 'See the log of its process.' };
 }
