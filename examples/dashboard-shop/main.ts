@@ -12,6 +12,9 @@ import { openShop } from './shop.ts';
 const { values } = parseArgs({ options: { port: { type: 'string', default: '3000' } } });
 const { jobs, clock, order, close } = await openShop();
 const orders = setInterval(() => void order(), 5000);
+// This transport accepts every message, so that Resend succeeds.
+const relay = jobs.relay({ transport: { publish: messages => Promise.resolve(messages.map(() => undefined)) } });
+await relay.start();
 
 const dashboard = createDashboard({
   jobs,
@@ -51,7 +54,7 @@ function stop(): void {
   clearInterval(orders);
   server.close();
   server.closeAllConnections();
-  void close();
+  void relay.stop().then(close);
 }
 process.once('SIGINT', stop);
 process.once('SIGTERM', stop);

@@ -17,6 +17,7 @@ import type {
 import type { Store } from '../core/contracts/store.ts';
 import type { EventEmitter } from '../core/events/event-stream.ts';
 import {
+  byErrorKind,
   isPreviewBound,
   maxGrouped,
   onlyReceipts,
@@ -149,7 +150,12 @@ export function inboxControlOf(withInbox: WithInbox, clock: Clock): InboxControl
     groups: (options: InboxFilter & { readonly newest?: number } = {}) => {
       return withInbox('inbox.groups()', ({ inbox }) => {
         const { newest = 1000, ...filter } = checkKnown(options, [...conditions.filter(x => x !== 'group'), 'newest']);
-        return inboxGroupsOf(inbox, checkedFilter(filter), checkedInteger('newest', newest, 1, maxGrouped));
+        return inboxGroupsOf(
+          inbox,
+          checkedFilter(filter),
+          checkedInteger('newest', newest, 1, maxGrouped),
+          byErrorKind in options,
+        );
       });
     },
     heldKeys: (filter: InboxFilter = {}) => {

@@ -9,9 +9,10 @@ import type {
   InboxScope,
   MessagePosition,
 } from '../core/contracts/messages.ts';
+import { errorKind } from '../core/input/error-kind.ts';
 import { groupPattern } from '../core/input/error-pattern.ts';
 import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
-import { maxGrouped } from '../core/internal-api/inbox-summary.ts';
+import { discardedError, maxGrouped } from '../core/internal-api/inbox-summary.ts';
 import { hashOf, memoized } from './dead-letter-groups.ts';
 
 /** Dead-lettered messages with the same consumer and name, whose errors differ only in numbers and ids. */
@@ -56,27 +57,45 @@ type IdFields = readonly [consumer: string, name: string, patternHash: string | 
 
 const maxExamples = 5;
 
+/** Precedes the hash in the id of a group by `errorKindText()`. */
+const kindPrefix = 'kind:';
+
+/** What a user without `mayReadMessages` sees of an error: its class and code, or the library's own explanation. */
+export function errorKindText(error: string): string {
+  return error.startsWith(discardedError) ? discardedError : errorKind(error).text;
+}
+
+/** Whether a group's members depend only on `errorKindText()`. @throws InvalidOptionError if it isn't a group's id */
+export function isGroupByKind(id: string): boolean {
+  return parsed(id)[2]?.startsWith(kindPrefix) ?? true;
+}
+
 /** Groups the `newest` most recent dead letters that match the filter. */
-export async function inboxGroupsOf(inbox: InboxQueries, filter: InboxFilter, newest: number): Promise<InboxGroups> {
+export async function inboxGroupsOf(
+  inbox: InboxQueries,
+  filter: InboxFilter,
+  newest: number,
+  isByKind: boolean,
+): Promise<InboxGroups> {
   const letters = await inbox.listBriefly(filter, null, newest + 1);
-  const patternOf = memoized(groupPattern);
+  const patternOf = memoized(isByKind ? errorKindText : groupPattern);
   const byTraits = new Map<string, BriefDeadLetter[]>();
   for (const letter of letters.slice(0, newest)) {
     const traits = `${letter.consumer}\0${letter.name}\0${letter.error && patternOf(letter.error)}`;
     if (byTraits.get(traits)?.push(letter) === undefined) byTraits.set(traits, [letter]);
   }
 
-  const groups = [...byTraits.values()].sort((a, b) => b.length - a.length).map(groupOf);
+  const groups = [...byTraits.values()].sort((a, b) => b.length - a.length).map(members => groupOf(members, isByKind));
   const searchedTo = letters.length > newest ? dateOf(letters[newest - 1]!.at) : null;
   return Object.freeze({ groups: Object.freeze(groups), searchedTo });
 }
 
 /** @param members the most recent first */
-function groupOf(members: readonly BriefDeadLetter[]): InboxGroup {
+function groupOf(members: readonly BriefDeadLetter[], isByKind: boolean): InboxGroup {
   const { consumer, name, error, at } = members[0]!;
-  const pattern = error && groupPattern(error);
+  const pattern = error && (isByKind ? errorKindText : groupPattern)(error);
   const last = dateOf(at);
-  const fields: IdFields = [consumer, name, hashOf(pattern), last.getTime()];
+  const fields: IdFields = [consumer, name, idPartOf(pattern, isByKind), last.getTime()];
 
   return Object.freeze({
     id: encodeGroupId(fields),
@@ -91,6 +110,10 @@ function groupOf(members: readonly BriefDeadLetter[]): InboxGroup {
   });
 }
 
+function idPartOf(pattern: string | null, isByKind: boolean): string | null {
+  return isByKind && pattern !== null ? `${kindPrefix}${hashOf(pattern)}` : hashOf(pattern);
+}
+
 /** Narrows a filter to its `group`. @throws InvalidOptionError if that isn't the id of a group */
 export function scopeOfGroup(
   { group, ...filter }: InboxFilter & { readonly group: string },
@@ -98,7 +121,9 @@ export function scopeOfGroup(
 ): InboxScope {
   const [consumer, name, patternHash, lastMs] = parsed(group);
   const only = (value: string, given: readonly string[] = [value]) => (given.includes(value) ? [value] : []);
-  const isPattern = memoized(pattern => hashOf(pattern) === patternHash);
+  const isByKind = isGroupByKind(group);
+  const patternOf = isByKind ? errorKindText : groupPattern;
+  const isPattern = memoized(pattern => idPartOf(pattern, isByKind) === patternHash);
 
   return {
     ...filter,
@@ -109,7 +134,7 @@ export function scopeOfGroup(
       before: new Date(Math.min(lastMs + 1, filter.before ? epochMsOf(filter.before) : Infinity)),
     }),
     isMember: ({ error }) =>
-      error === undefined || (error === null ? patternHash === null : isPattern(groupPattern(error))),
+      error === undefined || (error === null ? patternHash === null : isPattern(error && patternOf(error))),
   };
 }
 

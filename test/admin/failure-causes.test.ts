@@ -136,7 +136,7 @@ forEachDriver(driver => {
         expect(await read(view)).toContain('ZodError: price: Invalid input');
         expect(await read(view, mayNotRead)).not.toMatch(/other side|Invalid input/);
       }
-      expect(await read(views[0]!, mayNotRead)).toContain('TypeError: fetch failed ‹hidden›');
+      expect(await read(views[0]!, mayNotRead)).toContain('TypeError (ECONNREFUSED)');
     });
 
     test("a cause is masked with the content's secrets", async () => {
@@ -149,19 +149,19 @@ forEachDriver(driver => {
       expect(await read({}, mayNotRead)).not.toContain('refused by');
     });
 
-    test('without stored content, a cause is shown without its values', async () => {
+    test('without stored content, a cause is masked by its labels', async () => {
       const fail = () =>
-        Promise.reject(new PermanentError('no login', { cause: new Error('login with hunter2x refused') }));
+        Promise.reject(new PermanentError('no login', { cause: new Error('login with password=hunter2x refused') }));
       const message = { id: 'own', name: 'login', version: '1', content: '{"password":"hunter2x"}' };
       await on.jobs.unitOfWork.consume(message, 'own', fail).catch(() => {});
 
       for (const text of [await read({}), await read(views[0]!), await read(views[1]!), await printed('messages')]) {
-        expect(text).toContain('caused by: Error: login with ‹hidden›');
+        expect(text).toContain('caused by: Error: login with password=‹hidden›');
         expect(text).not.toContain('hunter');
       }
     });
 
-    test("the outbox's lists show the cause, in the dashboard without its values", async () => {
+    test("the outbox's lists show the cause, masked with the content's secrets", async () => {
       const message = { id: 'out', name: 'order.placed', version: '1', content: '{"password":"hunter2x"}' };
       await on.orm.em.fork().transactional(em => on.jobs.outbox.add(em, message));
       await execute(`update durable_outbox_message set state = 'review', stop_code = 'refused', last_error = ?`, [
@@ -171,7 +171,7 @@ forEachDriver(driver => {
 
       expect(await read(stopped)).toContain('Error: not sent; caused by: Error: login with ‹hidden› refused');
       expect(await read(stopped, mayNotRead)).not.toContain('caused by');
-      expect(await printed('messages')).toContain('Error: not sent; caused by: Error: login with');
+      expect(await printed('messages')).toContain('Error: not sent; caused by: Error: login with ‹hidden› refused');
     });
   });
 });

@@ -361,7 +361,7 @@ forEachDriver(driver => {
     const found = async (...given: [string, Parameters<typeof search>[2]?]) =>
       (await search(on.jobs, ...given)).receipts.map(({ id }) => id).sort();
     /** Hides what the content has after `secret=`. */
-    const mask = (text: string, { content } = { content: '' }) => {
+    const mask = (text: string, _: string, { content } = { content: '' }) => {
       const secret = /secret=(\w+)/.exec(content)?.[1];
       return secret === undefined ? text : text.replaceAll(secret, '***');
     };

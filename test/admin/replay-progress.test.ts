@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { inboxSummary, isUnclaimed } from '../../src/admin/operator/queries/incident.ts';
+import { isUnclaimed } from '../../src/admin/operator/queries/incident.ts';
 import { PermanentError, SnoozeError, type InboxFilter } from '../../src/index.ts';
 import { inboxAccess, type InboxAccess } from '../../src/unit-of-work/broker-call.ts';
 import { adapterOf } from '../support/adapter.ts';
@@ -12,7 +12,7 @@ const all = { limit: 'all' } as const;
 forEachDriver(driver => {
   const on = useJobs(driver);
   const { add, stored, execute } = useDeadLetters(on);
-  const summary = async () => (await inboxSummary(on.jobs))!;
+  const summary = async () => (await on.jobs.inbox.summarize())!;
   const store = () => {
     const inbox = Reflect.get(on.jobs.unitOfWork, inboxAccess) as InboxAccess;
     return inbox.deadLettersOf('billing', { addresses: ['shop/billing'] });

@@ -95,7 +95,7 @@ forEachDriver(driver => {
     expect(text).not.toMatch(/<b>|tok_4711/);
     for (const query of [{ page: 'message', id: 'm-1' }, list, replayAll, discardAll] as Fields[]) {
       expect(await read(query)).toContain('refused ‹hidden›');
-      expect(await read(query)).not.toContain('tea');
+      expect(await read(query, { ...reader, mayReadMessages: false })).not.toMatch(/tea|refused/);
     }
   });
 
@@ -111,7 +111,7 @@ forEachDriver(driver => {
   });
 
   test('a large content is cut, and shown once for all consumers', async () => {
-    const content = JSON.stringify({ scan: 'x'.repeat(1_500_000) });
+    const content = JSON.stringify({ scan: 'x'.repeat(240_000) });
     await add('m-1', { content });
     await add('m-1', { content, consumer: 'shipping' });
 

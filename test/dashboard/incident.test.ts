@@ -107,21 +107,18 @@ forEachDriver(driver => {
       expect((await on.jobs.inbox.list()).messages).toHaveLength(1);
     });
 
-    test.each<Partial<DashboardOptions>>([{}, { redact: 'all' }])(
-      'hides the secrets of the content with %j',
-      async options => {
-        const content = '{"password":"sesame"}';
-        await add({ id: 'a', content, error: 'Error: refused sesame\nsecond line', at: now() });
-        await execute(`update durable_inbox_content set token = 'replay_failed'`);
-        const [group] = (await on.jobs.inbox.groups()).groups;
+    test('hides the secrets of the content', async () => {
+      const content = '{"password":"sesame"}';
+      await add({ id: 'a', content, error: 'Error: refused sesame\nsecond line', at: now() });
+      await execute(`update durable_inbox_content set token = 'replay_failed'`);
+      const [group] = (await on.jobs.inbox.groups()).groups;
 
-        for (const query of [{}, groups, replays, { ...list, group: group!.id }, { ...discardAll, group: group!.id }]) {
-          const { text } = await new Visitor(on, options).get(query as Fields);
-          expect(text).toContain('Error: refused ‹hidden›');
-          expect(text).not.toMatch(/sesame|second line/);
-        }
-      },
-    );
+      for (const query of [{}, groups, replays, { ...list, group: group!.id }, { ...discardAll, group: group!.id }]) {
+        const { text } = await visitor.get(query as Fields);
+        expect(text).toContain('Error: refused ‹hidden›');
+        expect(text).not.toMatch(/sesame|second line/);
+      }
+    });
 
     test('has no buttons for a user who may only read, and no counts for a user of one scope', async () => {
       await add({ id: 'a' });

@@ -164,7 +164,9 @@ forEachDriver(driver => {
 
   test('content and whole errors need their permission, and are masked', async () => {
     expect(await read({ page: 'message', id })).toContain('bank refused');
-    expect(await read({ page: 'message', id })).not.toMatch(/>tea|second line|tok_secret/);
+    expect(await read({ page: 'message', id }, { ...reader, mayReadMessages: false })).not.toMatch(
+      />tea|refused|order:42|checkout/,
+    );
 
     for (const shown of [
       await read({ page: 'message', id }, reader),
@@ -221,7 +223,7 @@ forEachDriver(driver => {
   test.each<[string, DashboardOptions['redact'], string]>([
     ['{"a":"one","b":"two"}', path => path === '/a', '"a": "‹hidden /a›", "b": "two"'],
     ['{"a":"one"}', (path, _, job) => path === '/a' && job.name === 'charge', '"a": "‹hidden /a›"'],
-    ['{"a":"one"}', 'all', '‹hidden payload›'],
+    ['{"a":"one"}', 'all', 'hides the content'],
     ['a,b:{"c', 'secrets', 'a,b:{"c'],
     ['<password>one</password>', 'secrets', '‹hidden content›'],
     ['plain', () => false, '‹hidden content›'],

@@ -1,10 +1,10 @@
-import type { DisplayedKeys } from '../../admin/operator/queries/held-keys.ts';
+import type { ShownKeys } from '../../admin/operator/queries/held-keys.ts';
 import { formatCount, formatTime, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
 /** Prints lines instead of a table, because a narrow table would truncate the commands. */
-export function printHeldKeys({ stdout, terminal }: Invocation, { keys, count, isMore }: DisplayedKeys): void {
+export function printHeldKeys({ stdout, terminal }: Invocation, { keys, count, isMore }: ShownKeys): void {
   for (const { consumer, source, key, holderId, waiting, since } of keys) {
     const holder = holderId === null ? 'has no holder, but is stalled' : `is held by ${shellQuote(holderId)}`;
     const messages = formatCount(waiting.count, 'message', waiting.isMore);

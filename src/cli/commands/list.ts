@@ -1,6 +1,6 @@
 import { keyText } from '../../core/basics/job-key.ts';
 import { findByTypedId } from '../../core/input/search.ts';
-import { findMessages, hasReceivedMessages, keySearchNote } from '../../admin/operator/queries/messages.ts';
+import { keySearchNote } from '../../admin/operator/queries/messages.ts';
 import {
   InvalidOptionError,
   type JobFilter,
@@ -12,7 +12,7 @@ import {
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
-import { listMasking, maskedJob } from '../output/masking.ts';
+import { maskedJob } from '../output/masking.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
 import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
@@ -126,7 +126,7 @@ export const find: Command = {
     const text = singleArg(invocation, 'search text');
     const found = merged(await foundBy(invocation.jobs, text), await foundBySubject(invocation.jobs, text));
     const query = { by: 'text', text: text.trim(), depth: depthOf(invocation.values), limit: defaultLimit } as const;
-    const messages = await findMessages(invocation.jobs, query, listMasking);
+    const messages = await invocation.shown.messages().find(query);
 
     printJobs(
       invocation,
@@ -136,7 +136,7 @@ export const find: Command = {
     );
     if (messages !== null && !invocation.isJson) printFoundMessages(invocation, messages, 'text');
     const isEmpty = messages !== null && found.jobs.length + messages.outgoing.length + messages.receipts.length === 0;
-    if (isEmpty && (await hasReceivedMessages(invocation.jobs))) invocation.stderr.line(keySearchNote);
+    if (isEmpty && (await invocation.shown.messages().hasReceived())) invocation.stderr.line(keySearchNote);
     // Scripts use the exit code to test for a job, so messages don't count.
     return found.jobs.length === 0 ? exitCodes.problemFound : exitCodes.ok;
   },

@@ -1,12 +1,10 @@
-import { maxGrouped } from '../../core/internal-api/inbox-summary.ts';
-import type { DeadLetterGroup, Jobs, Lane, Overview, Problem } from '../../index.ts';
-import { displayedKeys, heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
+import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
+import { heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { maskedPattern } from '../../admin/operator/redaction/group-pattern.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
-import { listMasking } from '../output/masking.ts';
 import type { Cell } from '../output/printer.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
@@ -32,7 +30,7 @@ export const status: Command = {
     const failedSince = parseTime('since', values.text('since') ?? '1d', terminal.now());
     const overview = await jobs.admin.overview({ failedSince });
     const { inbox, hasTimedOut } = await inboxReport(invocation, {}, maxGroups);
-    const held = await displayedKeys(jobs, heldKeysIn(overview.problems), listMasking, maxGroups);
+    const held = await invocation.shown.messages().heldKeysOf(heldKeysIn(overview.problems), maxGroups);
     const isHealthy = overview.problems.length === 0;
 
     if (invocation.isJson) {
@@ -43,7 +41,7 @@ export const status: Command = {
         ...(held.count > 0 && { held }),
       });
     } else {
-      const problems = await Promise.all(overview.problems.map(problem => recounted(jobs, problem, failedSince)));
+      const problems = await Promise.all(overview.problems.map(problem => recounted(invocation, problem, failedSince)));
       printStatus(
         invocation,
         { ...overview, problems },
@@ -61,7 +59,7 @@ export const status: Command = {
   },
 };
 
-async function jsonReport({ jobs }: Invocation, { problems }: Overview, queues: readonly QueueSummary[]) {
+async function jsonReport({ jobs, shown }: Invocation, { problems }: Overview, queues: readonly QueueSummary[]) {
   const failed = problems.find(problem => problem.code === 'jobs_failed');
 
   return {
@@ -73,18 +71,18 @@ async function jsonReport({ jobs }: Invocation, { problems }: Overview, queues: 
       pattern: maskedPattern(group, { redact: 'secrets' }),
     })),
     hasMoreFailed: failed?.isMore ?? false,
-    outbox: await jobs.outbox.counts(),
+    outbox: await shown.messages().outboxCounts(),
   };
 }
 
 /** A problem's own count ends at 100, which doesn't show how large an incident is. */
-async function recounted(jobs: Jobs, problem: Problem, since: Date): Promise<Problem> {
+async function recounted({ shown }: Invocation, problem: Problem, since: Date): Promise<Problem> {
   if (problem.code !== 'messages_dead_lettered' || !problem.isMore) return problem;
 
-  const found = await nullIfTooSlow(jobs.inbox.groups({ since, newest: maxGrouped }));
+  const found = await nullIfTooSlow(shown.messages().groups({ since }, { limit: 0 }));
   if (found === null) return problem;
 
-  const count = found.groups.reduce((sum, group) => sum + group.count, 0);
+  const { count } = found.total;
   return count > problem.count ? { ...problem, count, isMore: found.searchedTo !== null } : problem;
 }
 

@@ -26,19 +26,6 @@ export function errorLine(error: string | null): string {
   return errorSummary(error ?? '', createRedactor({ redact: 'secrets' }));
 }
 
-/** How lists of messages are masked. Whoever can run the CLI can read whole errors. */
-export const listMasking = { redact: 'secrets', showsCauses: true } as const;
-
-/** Masks the errors in a page of outbox or inbox messages. */
-export function maskedMessages<Page extends { readonly messages: ReadonlyArray<{ lastError: string | null }> }>(
-  page: Page,
-): Page {
-  const mask = createRedactor({ redact: 'secrets' });
-  const messages = page.messages.map(each => ({ ...each, lastError: each.lastError && mask(each.lastError) }));
-
-  return { ...page, messages };
-}
-
 export function maskedAuditEntry(entry: AuditEntry): AuditEntry {
   return { ...entry, details: withoutUrlPasswords(entry.details) };
 }

@@ -1,5 +1,6 @@
+import { errorSummary } from '../../core/input/error-summary.ts';
 import { numberText } from '../../admin/operator/format.ts';
-import type { DisplayedKey, DisplayedKeys } from '../../admin/operator/queries/held-keys.ts';
+import type { ShownKey, ShownKeys } from '../../admin/operator/queries/held-keys.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
@@ -13,7 +14,7 @@ export const maxKeysShown = 5;
 export const allHeldKeys = linkTo({ page: 'messages', view: 'held' });
 
 /** The keys whose received messages wait, with the buttons that free them. Nothing if there are none. */
-export function heldKeyTable(context: Context, { keys, count, isMore }: DisplayedKeys): Content {
+export function heldKeyTable(context: Context, { keys, count, isMore }: ShownKeys): Content {
   const others = count > keys.length
     ? html`<a href="${allHeldKeys}">All ${numberText(count, isMore)} held keys</a>`
     : isMore && 'More keys may be held. They appear as you free these.'; // prettier-ignore
@@ -35,15 +36,15 @@ export function heldKeyTable(context: Context, { keys, count, isMore }: Displaye
   </section>`; // prettier-ignore
 }
 
-function holderCell({ holderId, nextId, source, lastError }: DisplayedKey): Html {
+function holderCell({ holderId, nextId, source, lastError }: ShownKey): Html {
   const link = (id: string) => html`<a class="id" href="${linkTo({ page: 'message', id })}">${untrustedText(id)}</a>`;
 
   return holderId === null
     ? html`None. Start a consumer of <strong>${untrustedText(source)}</strong> with this name. <span class="sub">Next: ${link(nextId!)}</span>`
-    : html`${link(holderId)} ${lastError !== null && html`<span class="sub cut">${untrustedText(lastError)}</span>`}`; // prettier-ignore
+    : html`${link(holderId)} ${lastError !== null && html`<span class="sub cut">${untrustedText(errorSummary(lastError))}</span>`}`; // prettier-ignore
 }
 
-function buttons({ access }: Context, { holderId: id, consumer }: DisplayedKey): Content {
+function buttons({ access }: Context, { holderId: id, consumer }: ShownKey): Content {
   const fields = { id, consumer, back: 'held' };
 
   return id !== null && access.mayDo('discard-dead-letter') && html`<div class="row">

@@ -1,18 +1,16 @@
-import type { InboxGroup } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { activeFilters } from '../queries/dead-messages.ts';
-import type { DisplayedGroup, DisplayedGroups } from '../../admin/operator/queries/incident.ts';
-import { mask } from '../../admin/operator/redaction/quoted-values.ts';
+import type { ShownGroup, ShownGroups } from '../../admin/operator/queries/incident.ts';
 import { selectionLinks } from './dead-letter-filter.ts';
 import { badge, table } from './elements.ts';
 import { numberText } from '../../admin/operator/format.ts';
 import { age, time } from './time.ts';
 
 /** The groups of dead letters, and what they leave out. */
-export function groupTable(context: Context, { groups, searchedTo, total }: DisplayedGroups): Html {
-  const filtersOf = (group: InboxGroup) => ({ ...activeFilters(context.query), ...groupFilters(group) });
+export function groupTable(context: Context, { groups, searchedTo, total }: ShownGroups): Html {
+  const filtersOf = (group: ShownGroup) => ({ ...activeFilters(context.query), ...groupFilters(group) });
   const others = total.count - groups.reduce((sum, { count }) => sum + count, 0);
   // The scan stopped partway through that millisecond.
   const older = searchedTo && linkTo({ page: 'messages', view: 'groups', ...activeFilters(context.query), before: new Date(searchedTo.getTime() + 1).toISOString() }); // prettier-ignore
@@ -21,7 +19,7 @@ export function groupTable(context: Context, { groups, searchedTo, total }: Disp
     caption: 'Groups of dead letters, largest first',
     rows: groups,
     columns: [
-      { label: 'Error', kind: 'main', cell: group => html`<a class="cut message" href="${linkTo({ page: 'messages', view: 'received', ...filtersOf(group) })}">${patternText(group, context)}</a>
+      { label: 'Error', kind: 'main', cell: group => html`<a class="cut message" href="${linkTo({ page: 'messages', view: 'received', ...filtersOf(group) })}">${patternText(group)}</a>
         <span class="sub">${untrustedText(group.name)} · for ${untrustedText(group.consumer)}</span>` },
       { label: 'Messages', kind: 'number', cell: ({ count }) => numberText(count, searchedTo !== null) },
       { label: 'Last failure', kind: 'small', cell: group => html`${age(group.last, context.now)} ${replayBadges(group)}` },
@@ -33,19 +31,17 @@ export function groupTable(context: Context, { groups, searchedTo, total }: Disp
 }
 
 /** The consumer and the name are part of the id. Their own parameters show them as filters. */
-export function groupFilters({ id, consumer, name }: InboxGroup) {
+export function groupFilters({ id, consumer, name }: ShownGroup) {
   // A filter trims its value.
   const exact = (text: string) => (text === text.trim() ? text : undefined);
   return { consumer: exact(consumer), name: exact(name), group: id };
 }
 
-/** The mask tells a user without `mayReadMessages` why two groups can have the same text. */
-export function patternText({ pattern, firstLine }: DisplayedGroup, { access }: Pick<Context, 'access'>): Content {
-  const shown = access.mayReadMessages || pattern === firstLine ? pattern : `${firstLine} ${mask}`;
-  return shown ? untrustedText(shown) : 'No error message';
+export function patternText({ pattern }: ShownGroup): Content {
+  return pattern ? untrustedText(pattern) : 'No error message';
 }
 
-function replayBadges({ replaying, failedAgain }: InboxGroup): Content {
+function replayBadges({ replaying, failedAgain }: ShownGroup): Content {
   return [
     replaying > 0 && html`<div>${badge(`${numberText(replaying)} queued for replay`, 'good')}</div>`,
     failedAgain > 0 && html`<div>${badge(`${numberText(failedAgain)} failed again`, 'bad')}</div>`,

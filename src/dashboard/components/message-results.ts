@@ -1,8 +1,8 @@
 import { html, type Content } from '../html.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import { linkTo } from '../links.ts';
-import { maskingFor, type Context } from '../pages/page.ts';
-import { defaultDepth, findMessages, reachText } from '../../admin/operator/queries/messages.ts';
+import type { Context } from '../pages/page.ts';
+import { defaultDepth, reachText } from '../../admin/operator/queries/messages.ts';
 import { outgoingTable, receiptTable } from './message-tables.ts';
 import { time } from './time.ts';
 
@@ -19,14 +19,14 @@ export async function messageResults(
   text: string | null,
   limit = maxResults,
 ): Promise<{ readonly tables: Content; readonly reach: Content; readonly hasTimedOut: boolean }> {
-  const { query, authorized } = context;
+  const { query, shown } = context;
   const depth = Number(query.get('depth') ?? defaultDepth);
   if (!depths.includes(depth)) {
     throw invalidValue('depth', query.get('depth')!, `Use one of: ${depths.join(', ')}.`);
   }
 
   const sought = text === null ? ({ by: 'failure' } as const) : ({ by: 'text', text } as const);
-  const found = await findMessages(authorized.allScopes(), { ...sought, depth, limit }, maskingFor(context));
+  const found = await shown.messages().find({ ...sought, depth, limit });
   const { receipts, outgoing, stoppedBy, searchedTo } = found;
   const link = (label: string, depth?: number) =>
     html`<a class="button" href="${linkTo({ page: 'messages', view: text === null ? 'failing' : null, text, depth })}">${label}</a>`; // prettier-ignore

@@ -1,19 +1,23 @@
-import type { ReceiptSnapshot } from '../../core/internal-api/message-search.ts';
-import type { DeadLetteredMessage, OutboxMessageSnapshot, StopCode } from '../../index.ts';
+import { errorSummary } from '../../core/input/error-summary.ts';
+import type { StopCode } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { encodeReceipt, type DeadLetterField } from '../queries/dead-messages.ts';
-import { isUnreadable, waitsForDelivery } from '../../admin/operator/queries/messages.ts';
+import {
+  isUnreadable,
+  waitsForDelivery,
+  type ShownDeadLetter,
+  type ShownOutgoing,
+  type ShownReceipt,
+} from '../../admin/operator/queries/messages.ts';
 import { kindOf, type DeadLetterKind } from '../../admin/operator/replay-selection.ts';
 import { mask } from '../../admin/operator/redaction/quoted-values.ts';
 import { badge, dropdown, table, type Column } from './elements.ts';
 import { actionButton, actionForm } from './form.ts';
 import { age } from './time.ts';
 
-// These tables take messages that are already masked, with the first line of their errors.
-
-export function outgoingTable(context: Context, messages: readonly OutboxMessageSnapshot[]): Html {
+export function outgoingTable(context: Context, messages: readonly ShownOutgoing[]): Html {
   return table({
     caption: 'Outgoing messages',
     rows: messages,
@@ -34,9 +38,9 @@ const stopLabels: Readonly<Record<StopCode, string>> = {
   discarded: 'Discarded',
 };
 
-export function outgoingState(message: OutboxMessageSnapshot, now: Date): Content {
+export function outgoingState(message: ShownOutgoing, now: Date): Content {
   const { state, stopCode, mayHaveArrived, lastError, nextSendAt, finishedAt, changedBy } = message;
-  const error = lastError !== null && state !== 'sent' && html` <span class="sub cut">${untrustedText(lastError)}</span>`; // prettier-ignore
+  const error = lastError !== null && state !== 'sent' && html` <span class="sub cut">${untrustedText(errorSummary(lastError))}</span>`; // prettier-ignore
   const by = changedBy !== null && html` by ${untrustedText(changedBy)}`;
 
   switch (state) {
@@ -55,7 +59,7 @@ export function outgoingState(message: OutboxMessageSnapshot, now: Date): Conten
 /** Resending can't help a message that missed its send deadline, or was modified in the database (`damaged`). */
 const resendable: ReadonlyArray<StopCode | null> = ['refused', 'failures_exhausted'];
 
-export function outgoingButtons({ access }: Context, { id, state, stopCode }: OutboxMessageSnapshot): Content {
+export function outgoingButtons({ access }: Context, { id, state, stopCode }: ShownOutgoing): Content {
   const isActionable = state === 'pending' || (state === 'review' && stopCode !== 'discarded');
   if (!isActionable || !access.mayDo('discard-message')) {
     return null;
@@ -78,7 +82,7 @@ export function outgoingButtons({ access }: Context, { id, state, stopCode }: Ou
   </div>`; // prettier-ignore
 }
 
-type Received = DeadLetteredMessage | ReceiptSnapshot;
+type Received = ShownDeadLetter | ShownReceipt;
 
 const receivedColumns: ReadonlyArray<Column<Received>> = [
   { label: 'Message', kind: 'main', cell: receivedName },
@@ -88,10 +92,13 @@ const receivedColumns: ReadonlyArray<Column<Received>> = [
 
 function errorCell(message: Received): Content {
   const label = 'state' in message && message.state === 'processed' && 'Earlier error: ';
-  return message.lastError !== null && html`<span class="cut">${label}${untrustedText(message.lastError)}</span>`;
+  return (
+    message.lastError !== null &&
+    html`<span class="cut">${label}${untrustedText(errorSummary(message.lastError))}</span>`
+  );
 }
 
-export function deadLetterTable(context: Context, messages: readonly DeadLetteredMessage[]): Html {
+export function deadLetterTable(context: Context, messages: readonly ShownDeadLetter[]): Html {
   const { access } = context;
   const canSelect = access.mayDo('discard-selected-dead-letters');
   const rows = table({
@@ -111,7 +118,7 @@ export function deadLetterTable(context: Context, messages: readonly DeadLettere
 /** The rows have forms of their own, so this form can't contain them. Their checkboxes name it instead. */
 const selectionFormId = 'selected-dead-letters';
 
-function checkbox(message: DeadLetteredMessage): Html {
+function checkbox(message: ShownDeadLetter): Html {
   const label = `Select ${message.id} for ${message.consumer}`;
   return html`<input type="checkbox" form="${selectionFormId}" name="letter" value="${encodeReceipt(message)}" aria-label="${label}" />`; // prettier-ignore
 }
@@ -131,13 +138,13 @@ export function messagePager(query: URLSearchParams, next: string | null): Conte
   return next !== null && html`<nav class="pager" aria-label="More messages"><a class="button" href="${linkWith(query, { cursor: next, told: null })}">Next page</a></nav>`; // prettier-ignore
 }
 
-export function deadLetterSample(context: Context, messages: readonly DeadLetteredMessage[]): Html {
+export function deadLetterSample(context: Context, messages: readonly ShownDeadLetter[]): Html {
   const columns = [...receivedColumns, failedColumn(context)];
   return html`<section><h2 class="over">Most recent matches</h2>${table({ caption: 'Sample of the dead letters', rows: messages, columns })}</section>`; // prettier-ignore
 }
 
-function failedColumn(context: Context): Column<DeadLetteredMessage> {
-  const cell = (message: DeadLetteredMessage) =>
+function failedColumn(context: Context): Column<ShownDeadLetter> {
+  const cell = (message: ShownDeadLetter) =>
     html`${age(message.deadLetteredAt, context.now)} <div>${storageBadge(message)}</div>`; // prettier-ignore
 
   return { label: 'Failed', kind: 'small', cell };
@@ -157,7 +164,7 @@ function storageBadge(message: Received): Content {
   return message.stored?.holdsKey ? html`${storage} ${badge('holds its key', 'bad')}` : storage;
 }
 
-export function receiptTable(context: Context, receipts: readonly ReceiptSnapshot[]): Html {
+export function receiptTable(context: Context, receipts: readonly ShownReceipt[]): Html {
   return table({
     caption: 'Received messages',
     rows: receipts,
@@ -169,20 +176,20 @@ export function receiptTable(context: Context, receipts: readonly ReceiptSnapsho
   }); // prettier-ignore
 }
 
-function isDiscardable(receipt: ReceiptSnapshot): boolean {
+function isDiscardable(receipt: ShownReceipt): boolean {
   const isReplayed = (receipt.stored !== undefined && !receipt.stored.isWaiting) || waitsForDelivery(receipt);
   return isDeadLetter(receipt) || (isReplayed && !isUnreadable(receipt));
 }
 
-function receiptState(receipt: ReceiptSnapshot, context: Context): Content {
+function receiptState(receipt: ShownReceipt, context: Context): Content {
   const { state, failureCount, nextAttemptAt, finishedAt, stored } = receipt;
   const { now } = context;
   const described = (label: Html, detail: Content) => html`${label} <span class="sub">${detail}</span>`;
   if (finishedAt !== null) {
     return described(
-      state === 'processed'
-        ? badge('processed', 'good')
-        : html`${badge('dead letter', 'bad')} ${storageBadge(receipt)}`,
+      state === 'dead_lettered'
+        ? html`${badge('dead letter', 'bad')} ${storageBadge(receipt)}`
+        : badge(state, state === 'processed' ? 'good' : undefined),
       age(finishedAt, now),
     );
   }
@@ -231,8 +238,7 @@ function isDeadLetter(message: Received): boolean {
 
 /** The name, key and consumer of a dead letter link to their filters. */
 function receivedName(message: Received): Html {
-  const { name, consumer, stored } = message;
-  const key = 'key' in message ? message.key : null;
+  const { name, consumer, key, stored } = message;
   const filter = (field: DeadLetterField, value: string) => {
     // A filter trims its value.
     const isUsable = isDeadLetter(message) && value === value.trim();
@@ -246,16 +252,20 @@ function receivedName(message: Received): Html {
 
 /** A key without a filter links to the search. */
 function messageName(
-  message: Received | OutboxMessageSnapshot,
+  message: Received | ShownOutgoing,
   route: Content,
   links: Partial<Record<'name' | 'key', string | null>> = {},
 ): Html {
   const { id, name, version } = message;
-  const key = 'key' in message && message.key;
-  const ofKey = key && !key.includes(mask) ? (links.key ?? linkTo({ page: 'messages', text: key })) : null;
+  const key = message.key !== mask && message.key;
 
-  return html`<span class="cut message"><strong>${linked(`${name}@${version}`, links.name)}</strong>${key && html` <span class="quiet">key</span> ${linked(key, ofKey)}`}</span>
+  return html`<span class="cut message"><strong>${linked(`${name}@${version}`, links.name)}</strong>${key && html` <span class="quiet">key</span> ${linkedUnlessMasked(key, links.key ?? linkTo({ page: 'messages', text: key }))}`}</span>
     <span class="sub"><a class="id" href="${linkTo({ page: 'message', id })}">${untrustedText(id)}</a>${route}</span>`; // prettier-ignore
+}
+
+/** No search or filter finds a masked text. */
+export function linkedUnlessMasked(text: string, href: string): Html {
+  return linked(text, text.includes(mask) ? null : href);
 }
 
 function linked(text: string, href: string | null | undefined): Html {

@@ -8,18 +8,16 @@ import { deadLetterTable, messagePager, receiptTable } from '../components/messa
 import { progressTable, replayBanner, replayWarnings } from '../components/replay-progress.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import { activeFilters, displayedDeadLetters, inboxFilterOf, pageIn } from '../queries/dead-messages.ts';
-import { displayedGroups, startedReceipts } from '../../admin/operator/queries/incident.ts';
-import { maskingFor, type Context, type View } from './page.ts';
+import { activeFilters, inboxFilterOf, pageIn } from '../queries/dead-messages.ts';
+import type { Context, View } from './page.ts';
 
 /** What a tab of the Messages page shows below the tabs. */
 export type TabContent = Pick<View, 'tools' | 'body' | 'refresh'>;
 
 export async function deadLetterView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
-  const { query, authorized, now } = context;
+  const { query, shown, now } = context;
   const filter = await inboxFilterOf(context);
-  const { messages, next } = await authorized.allScopes().inbox.list(filter, pageIn(query));
-  const letters = await displayedDeadLetters(context, messages);
+  const { messages: letters, next } = await shown.messages().deadLetters(filter, pageIn(query));
   const none = next !== null ? noneSoFar : emptyStateFor(filter, summary);
 
   return {
@@ -31,9 +29,9 @@ export async function deadLetterView(context: Context, summary: InboxSummary | n
 }
 
 export async function groupView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
-  const { authorized, options, now } = context;
+  const { shown, now } = context;
   const filter = await inboxFilterOf(context);
-  const found = await displayedGroups(authorized.allScopes(), filter, options);
+  const found = await shown.messages().groups(filter);
 
   return {
     tools: tools(context, summary, found.groups.length > 0, ['received', 'View as list']),
@@ -61,7 +59,7 @@ function tools(
 }
 
 export async function replayView(context: Context, summary: InboxSummary | null): Promise<TabContent> {
-  const { authorized, options, now } = context;
+  const { shown, now } = context;
   if (summary === null || summary.areReplaysHidden) {
     const text =
       'The replays can’t be counted: the database is busy, or its role can’t read the inbox and its content.';
@@ -69,13 +67,9 @@ export async function replayView(context: Context, summary: InboxSummary | null)
   }
 
   const { replays, waitingForDelivery } = summary;
-  const started = await startedReceipts(
-    authorized.allScopes(),
-    { consumers: replays.map(each => each.consumer) },
-    maskingFor(context),
-    1000,
-  );
-  const failed = await displayedGroups(authorized.allScopes(), {}, options, { only: group => group.failedAgain > 0 });
+  const messages = shown.messages();
+  const started = await messages.started({ consumers: replays.map(each => each.consumer) }, 1000);
+  const failed = await messages.groups({}, { only: group => group.failedAgain > 0 });
   const section = (heading: string, content: Content) => html`<section><h2 class="over">${heading}</h2>${content}</section>`; // prettier-ignore
 
   return {
@@ -85,7 +79,7 @@ export async function replayView(context: Context, summary: InboxSummary | null)
         ${replays.length > 0 ? progressTable(replays) : waitingForDelivery.count === 0 && noneReplaying(summary)}
       </div>
       <div data-live="started">${started.length > 0 && section('Running or waiting for a retry', receiptTable(context, started))}</div>
-      <div data-live="failed again">${failed.groups.length > 0 && section('Failed again', groupTable(context, { ...failed, searchedTo: null }))}</div>
+      <div data-live="failed again">${failed.groups.length > 0 && section('Failed again', groupTable(context, failed))}</div>
     </div>`,
   }; // prettier-ignore
 }

@@ -8,10 +8,8 @@ import { messagePager, outgoingTable } from '../components/message-tables.ts';
 import { messageTabs } from '../components/message-tabs.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { pageIn } from '../queries/dead-messages.ts';
-import { displayedKeys } from '../../admin/operator/queries/held-keys.ts';
-import { inboxSummary } from '../../admin/operator/queries/incident.ts';
-import { keySearchNote, maskedForList } from '../../admin/operator/queries/messages.ts';
-import { maskingFor, type Context, type Page } from './page.ts';
+import { keySearchNote } from '../../admin/operator/queries/messages.ts';
+import type { Context, Page } from './page.ts';
 import { deadLetterView, groupView, replayView, type TabContent } from './inbox-views.ts';
 
 const sent = { states: ['sent'], [byFinishTime]: true } as const;
@@ -33,7 +31,7 @@ export const messagesPage: Page = {
   description: 'Inbox failures and outbox messages',
   show: async context => {
     const text = context.query.get('text')?.trim() || null;
-    const inbox = await inboxSummary(context.authorized.allScopes());
+    const { summary: inbox } = await context.shown.messages().countInbox();
     const view = text === null ? await viewIn(context, inbox) : null;
     const held =
       (inbox !== null || view === 'held') && (await heldKeys(context, view === 'held' ? Infinity : maxKeysShown));
@@ -52,8 +50,7 @@ export const messagesPage: Page = {
 };
 
 async function heldKeys(context: Context, limit: number): Promise<Content> {
-  const jobs = context.authorized.allScopes();
-  return heldKeyTable(context, await displayedKeys(jobs, await jobs.inbox.heldKeys(), maskingFor(context), limit));
+  return heldKeyTable(context, await context.shown.messages().heldKeys({}, limit));
 }
 
 async function viewIn(context: Context, inbox: InboxSummary | null): Promise<ViewName> {
@@ -65,15 +62,15 @@ async function viewIn(context: Context, inbox: InboxSummary | null): Promise<Vie
   return view === 'groups' && context.query.get('group')?.trim() ? 'received' : view;
 }
 
-async function viewThatNeedsAttention({ query, authorized }: Context, inbox: InboxSummary | null): Promise<ViewName> {
-  const jobs = authorized.allScopes();
-  // A database role may be unable to read one of the two tables.
-  const hasAny = (page: Promise<{ readonly messages: readonly unknown[] }>) =>
-    page.then(({ messages }) => messages.length > 0).catch(() => false);
+async function viewThatNeedsAttention({ query, shown }: Context, inbox: InboxSummary | null): Promise<ViewName> {
+  const messages = shown.messages();
 
-  // A cursor without a view continues the outbox's list.
-  if (query.has('cursor') || (await hasAny(jobs.outbox.list(outgoing.stopped, { limit: 1 })))) return 'stopped';
-  if (inbox === null) return (await hasAny(jobs.inbox.list({}, { limit: 1 }))) ? 'received' : 'stopped';
+  // A cursor without a view continues the outbox's list. A database role may be unable to read one of the two tables.
+  if (query.has('cursor') || (await messages.hasOutgoing(outgoing.stopped).catch(() => false))) return 'stopped';
+  if (inbox === null) {
+    const found = await messages.deadLetters({}, { limit: 1 }).catch(() => null);
+    return found?.messages.length ? 'received' : 'stopped';
+  }
   if (inbox.deadLetters.count > 0) return 'groups';
   if (inbox.replays.length > 0) return 'replays';
   return inbox.failing.count > 0 ? 'failing' : 'stopped';
@@ -90,10 +87,9 @@ function isOutgoing(view: string): view is keyof typeof outgoing {
 }
 
 async function outgoingView(context: Context, view: keyof typeof outgoing): Promise<TabContent> {
-  const { query, authorized } = context;
-  const { messages, next } = await authorized.allScopes().outbox.list(outgoing[view], pageIn(query));
-  const rows =
-    messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, maskedForList(messages, maskingFor(context)));
+  const { query, shown } = context;
+  const { messages, next } = await shown.messages().outgoing(outgoing[view], pageIn(query));
+  const rows = messages.length === 0 ? noneOutgoing[view] : outgoingTable(context, messages);
 
   return { body: html`<div data-live="messages">${rows}</div> ${messagePager(query, next)}` }; // prettier-ignore
 }
@@ -106,7 +102,8 @@ async function searchView(context: Context, text: string | null): Promise<TabCon
     // Each refresh repeats the scan.
     refresh: context.query.has('depth') ? 0 : 30,
     body: html`<div data-live="messages">
-      ${results.tables || (!results.hasTimedOut && (text === null ? noneFailing : noneMatching))} ${results.reach}
+      ${results.tables || (!results.hasTimedOut && (text === null ? noneFailing : noneMatching(context)))}
+      ${results.reach}
     </div>`,
   };
 }
@@ -131,10 +128,14 @@ const noneOutgoing: Readonly<Record<keyof typeof outgoing, Html>> = {
   }),
 };
 
-const noneMatching = empty({
-  title: 'No matching messages found',
-  text: `Search for an ID, a key, a correlation ID or a consumer’s error. Content isn’t searched. ${keySearchNote}`,
-});
+function noneMatching({ access }: Context): Html {
+  return empty({
+    title: 'No matching messages found',
+    text: access.mayReadMessages
+      ? `Search for an ID, a key, a correlation ID or a consumer’s error. Content isn’t searched. ${keySearchNote}`
+      : 'Search for an ID, or the class or code of a consumer’s error. Other text requires the permission mayReadMessages.',
+  });
+}
 
 const noneHeld = empty({
   title: 'No held keys',

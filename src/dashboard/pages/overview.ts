@@ -14,47 +14,52 @@ import { duration, numberText } from '../../admin/operator/format.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
-import { displayedKeys, heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
-import { countInbox, displayedGroups, type DisplayedGroups } from '../../admin/operator/queries/incident.ts';
+import { heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
+import type { ShownGroups } from '../../admin/operator/queries/incident.ts';
 import { withMaskedCauses } from '../queries/job-errors.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../../admin/operator/queries/state-counts.ts';
-import { maskingFor, type Context, type Page } from './page.ts';
+import type { Context, Page } from './page.ts';
 
 /** The overview reports the failures of the last day. */
 const dayMs = 86_400_000;
 
-const read = sharedQuery(async (jobs, { options, now }) => {
+const read = sharedQuery(async (jobs, { shown, options, now }) => {
   const { maxLag } = options;
   const overview = await jobs.admin.overview(maxLag === undefined ? {} : { maxLag });
   if (overview.problems.some(({ code }) => code === 'schema_missing')) {
-    return { overview, rows: null, counts: null, inbox: null, letters: null, statistics: null };
+    return { overview, rows: null, counts: null, inbox: null, statistics: null };
   }
 
   const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
   const counts = await nullIfTooSlow(stateCountsIn(jobs.admin, {}, now));
-  const inbox = await countInbox(jobs);
-  const recent = { since: new Date(Math.max(now.getTime() - dayMs, 0)) };
-  const letters = overview.problems.some(({ code }) => code === 'messages_dead_lettered')
-    ? await nullIfTooSlow(displayedGroups(jobs, recent, options, { limit: maxGroupsShown }))
-    : null;
-  return { overview, rows, counts, inbox, letters, statistics: await statisticsIn(jobs, now) };
+  const inbox = await shown.messages().countInbox();
+  return { overview, rows, counts, inbox, statistics: await statisticsIn(jobs, now) };
 });
+
+const recentGroups = (_: unknown, { shown, now }: Context) => {
+  const recent = { since: new Date(Math.max(now.getTime() - dayMs, 0)) };
+  return nullIfTooSlow(shown.messages().groups(recent, { limit: maxGroupsShown }));
+};
+/** Only users with the same permission may share the groups. */
+const [groupsByText, groupsByKind] = [sharedQuery(recentGroups), sharedQuery(recentGroups)];
 
 /** The start page: current problems, throughput and queues. Its heading is the number of problems. */
 export const overviewPage: Page = {
   menu: 'Overview',
   description: 'Overview',
   show: async context => {
-    const { overview, rows, counts, inbox, letters, statistics } = await read(context);
+    const { overview, rows, counts, inbox, statistics } = await read(context);
+    const letters = overview.problems.some(({ code }) => code === 'messages_dead_lettered')
+      ? await (context.shown.reader.mayReadMessages ? groupsByText : groupsByKind)(context)
+      : null;
     const alerts = [
       ...(await alertsFor(context, overview, letters)),
       ...(inbox?.hasTimedOut ? [uncountedAlert] : inbox?.summary ? replayAlerts(inbox.summary) : []),
     ];
-    const jobs = context.authorized.allScopes();
-    const held = await displayedKeys(jobs, heldKeysIn(overview.problems), maskingFor(context), maxKeysShown);
+    const held = await context.shown.messages().heldKeysOf(heldKeysIn(overview.problems), maxKeysShown);
 
     return {
       title: headingFor(alerts),
@@ -138,12 +143,12 @@ const maxNamesShown = 5;
 async function alertsFor(
   context: Context,
   { problems, executors }: Overview,
-  letters: DisplayedGroups | null,
+  letters: ShownGroups | null,
 ): Promise<Alert[]> {
   const alerts = [];
   for (const problem of problems) {
     if (problem.code === 'messages_dead_lettered' && letters?.groups.length) {
-      alerts.push(messageGroupsAlert(context, letters));
+      alerts.push(messageGroupsAlert(letters));
     } else {
       alerts.push(...alertsForProblem(await withShownGroupsMasked(context, problem), executors, context));
     }
@@ -183,12 +188,12 @@ function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
 }
 
 /** Takes its counts from the groups, because the problem that `health()` reports stops counting at 100. */
-function messageGroupsAlert(context: Context, { groups, searchedTo, total }: DisplayedGroups): Alert {
+function messageGroupsAlert({ groups, searchedTo, total }: ShownGroups): Alert {
   const isMore = searchedTo !== null;
   const others = total.groups - groups.length;
   const text = html`${numberText(total.count, isMore)} received ${total.count === 1 ? 'message' : 'messages'} failed permanently in the last 24 hours.
     ${groups.map(group => html`<span class="sub">${numberText(group.count, isMore)} ${untrustedText(group.name)} for ${untrustedText(group.consumer)}:
-      <a href="${linkTo({ page: 'messages', view: 'received', ...groupFilters(group), since: '24h' })}">${patternText(group, context)}</a></span>`)}
+      <a href="${linkTo({ page: 'messages', view: 'received', ...groupFilters(group), since: '24h' })}">${patternText(group)}</a></span>`)}
     ${others > 0 && html`<span class="sub">and ${numberText(others)} more ${others === 1 ? 'group' : 'groups'}</span>`}`; // prettier-ignore
 
   return alert('bad', text, linkTo({ page: 'messages', view: 'groups' }));

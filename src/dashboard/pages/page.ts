@@ -1,6 +1,5 @@
 import { conversionFor } from '../../core/internal-api/conversions.ts';
 import type { AnyDefinition, JobKey, JobSnapshot } from '../../index.ts';
-import type { Masking } from '../../admin/operator/queries/messages.ts';
 import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import type { Access } from '../access/access.ts';
 import type { Content, Html } from '../html.ts';
@@ -73,9 +72,4 @@ export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
 export function definitionOf({ definitions }: Context['options'], job: JobSnapshot): AnyDefinition | undefined {
   const exact = definitions.find(({ name, version }) => name === job.name && version === job.version);
   return exact ?? definitions.find(definition => conversionFor(definition, job));
-}
-
-/** An error's later lines often quote the content, so they need the same permission. */
-export function maskingFor({ options, access }: Pick<Context, 'options' | 'access'>): Masking {
-  return { redact: options.redact, showsCauses: access.mayReadMessages };
 }

@@ -1,4 +1,5 @@
 import type { Micros } from '../../../core/basics/clock.ts';
+import { detailMarkers } from '../../../core/input/error-summary.ts';
 import { oneOf } from '../conditions.ts';
 import { isReceiptOfContent, storedKey } from '../inbox-content.ts';
 import { listedColumns, type ListedMessageRow } from '../outbox.ts';
@@ -116,17 +117,19 @@ export function receiptsWithKey({ inbox, content, syntax }: Tables, key: string,
 }
 
 /**
- * Reads only the first line of an error, because stack traces are long and full of numbers.
+ * Reads only the first line of an error that has no cause, because stack traces are long and full of numbers.
  *
  * @param keysIn the tables, if the keys of stored messages are searched too
+ * @param withAllErrors whether every receipt with an error is returned
  */
 export function receiptsWithText(
   search: TextFunctions,
   part: Statement,
   text: string,
-  { isUnfinished, keysIn }: { readonly isUnfinished: boolean; readonly keysIn: Tables | null },
+  { isUnfinished, keysIn, withAllErrors }: { isUnfinished: boolean; keysIn: Tables | null; withAllErrors: boolean },
 ) {
   const lineEnd = sql`${search.positionOf}(last_error, ${'\n'})`;
+  const [cause, issue] = detailMarkers.map(marker => sql`${search.positionOf}(last_error, ${marker})`);
   const has = (column: string) => search.containsText(new Raw(column), text);
   const key =
     keysIn &&
@@ -137,11 +140,15 @@ export function receiptsWithText(
   return sql<FoundReceiptRow & { readonly stored_key: string | null }>`
     select * from (
       select ${receiptColumns}, ${key ?? sqlNull} as stored_key,
-        case when ${lineEnd} > 0 then substr(last_error, 1, ${lineEnd} - 1) else last_error end as last_error
+        case
+          when ${lineEnd} > 0 and ${cause!} = 0 and ${issue!} = 0 then substr(last_error, 1, ${lineEnd} - 1)
+          else last_error
+        end as last_error
       from (${part}) as r
       ${isUnfinished ? sql`where state in ('processing', 'failed')` : sql``}
     ) as receipt
-    where ${has('message_id')} or ${has('last_error')} ${key ? sql`or ${has('stored_key')}` : sql``}
+    where ${has('message_id')} or ${withAllErrors ? sql`last_error is not null` : has('last_error')}
+      ${key ? sql`or ${has('stored_key')}` : sql``}
   `;
 }
 

@@ -1,16 +1,15 @@
 import type { HeldMessageKey, HeldMessageKeys, Problem } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
+import type { Reader, Shown } from '../shown/reader.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { findMessages, type Masking } from './messages.ts';
+import { findMessages } from './messages.ts';
 import { nullIfTooSlow } from './too-slow.ts';
 
-export interface DisplayedKey extends HeldMessageKey {
-  /** The holder's. */
-  readonly lastError: string | null;
-}
+/** `lastError` is the holder's. */
+export type ShownKey = Shown<HeldMessageKey & { readonly lastError: string | null }>;
 
-export interface DisplayedKeys extends HeldMessageKeys {
-  readonly keys: readonly DisplayedKey[];
+export interface ShownKeys extends HeldMessageKeys {
+  readonly keys: readonly ShownKey[];
   /** Including those that `keys` leaves out. */
   readonly count: number;
 }
@@ -22,20 +21,24 @@ export function heldKeysIn(problems: readonly Problem[]): HeldMessageKeys {
 }
 
 /** The first held keys, each masked with the secrets of its message. If that has just gone, nothing can tell what is secret. */
-export async function displayedKeys(
+export async function maskedKeys(
   jobs: DashboardJobs,
   { keys, isMore }: HeldMessageKeys,
-  options: Masking,
+  reader: Reader,
   limit = Infinity,
-): Promise<DisplayedKeys> {
+): Promise<ShownKeys> {
   const idOf = ({ holderId, nextId }: HeldMessageKey) => (holderId ?? nextId)!;
   const shown = keys.slice(0, limit);
   const found =
-    shown.length === 0 ? null : await nullIfTooSlow(findMessages(jobs, { by: 'id', ids: shown.map(idOf) }, options));
+    shown.length === 0
+      ? null
+      : await nullIfTooSlow(findMessages(jobs, { by: 'id', ids: shown.map(idOf), only: 'inbox' }, reader));
 
   const masked = shown.map(held => {
     const receipt = found?.receipts.find(({ id, consumer }) => id === idOf(held) && consumer === held.consumer);
-    return { ...held, key: receipt?.stored ? (receipt.key ?? mask) : mask, lastError: receipt?.lastError ?? null };
+    const { consumer, source, holderId, nextId, waiting, since } = held;
+    const [key, lastError] = [receipt?.stored?.key ?? mask, receipt?.lastError ?? null];
+    return { consumer, source, key, holderId, nextId, waiting, since, lastError } as ShownKey;
   });
   return { keys: masked, count: keys.length, isMore };
 }

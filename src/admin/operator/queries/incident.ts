@@ -1,20 +1,18 @@
 import { groupPattern } from '../../../core/input/error-pattern.ts';
-import { firstLine } from '../../../core/input/error-summary.ts';
-import type { ReceiptSnapshot } from '../../../core/internal-api/message-search.ts';
-import { maxGrouped, type InboxSummary, type ReplayProgress } from '../../../core/internal-api/inbox-summary.ts';
+import {
+  byErrorKind,
+  maxGrouped,
+  type InboxSummary,
+  type ReplayProgress,
+} from '../../../core/internal-api/inbox-summary.ts';
 import type { BoundedCount, DeadLetteredMessage, InboxFilter, InboxGroup, InboxGroups } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
+import type { Reader, Shown } from '../shown/reader.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { createRedactor } from '../redaction/secrets.ts';
-import { errorLineMask, findMessages, withKeys, type Masking } from './messages.ts';
+import { findMessages, maskedDeadLetters, type ShownReceipt } from './messages.ts';
 import { nullIfTooSlow } from './too-slow.ts';
 
-/** Null if the database role can't read the inbox, or counting takes too long. */
-export async function inboxSummary(jobs: DashboardJobs): Promise<InboxSummary | null> {
-  return (await countInbox(jobs)).summary;
-}
-
-/** Like `inboxSummary()`, for a report that must not call a timeout healthy. */
+/** `summary` is null if the database role can't read the inbox, or counting has timed out. */
 export async function countInbox(jobs: DashboardJobs) {
   const found = await nullIfTooSlow(Promise.all([jobs.inbox.summarize()]));
 
@@ -57,65 +55,68 @@ const maxStarted = 50;
 export async function startedReceipts(
   jobs: DashboardJobs,
   filter: InboxFilter,
-  options: Masking,
+  reader: Reader,
   latest: number | null = null,
-): Promise<ReceiptSnapshot[]> {
+): Promise<ShownReceipt[]> {
   const started = (await jobs.inbox.startedReplays(filter, latest)).slice(0, maxStarted);
-  const found = await findMessages(jobs, { by: 'id', ids: started.map(({ id }) => id) }, options);
+  const found = await findMessages(jobs, { by: 'id', ids: started.map(({ id }) => id), only: 'inbox' }, reader);
 
   return started.flatMap(({ id, consumer }) => {
     return found.receipts.find(each => each.id === id && each.consumer === consumer && !each.finishedAt) ?? [];
   });
 }
 
-export interface DisplayedGroup extends InboxGroup {
-  /** The pattern for a user who may read only the first line of an error. */
-  readonly firstLine: string | null;
-}
+export type ShownGroup = Shown<InboxGroup>;
 
-export interface DisplayedGroups extends InboxGroups {
-  readonly groups: readonly DisplayedGroup[];
+export interface ShownGroups extends InboxGroups {
+  readonly groups: readonly ShownGroup[];
   /** The totals of all groups, including the smaller ones that `groups` leaves out. */
   readonly total: Pick<InboxGroup, 'count' | 'failedAgain'> & { readonly groups: number };
 }
 
-interface GroupChoice {
+export interface GroupChoice {
   /** How many of the largest groups to return. @default 50 */
   readonly limit?: number;
   /** @default all groups */
-  readonly only?: (group: InboxGroup) => boolean;
+  readonly only?: (group: Omit<InboxGroup, 'pattern'>) => boolean;
 }
 
-/** The largest groups of dead letters, with masked patterns. */
-export async function displayedGroups(
+/** The largest groups of dead letters. Without `mayReadMessages`, they are grouped by the class and code of their errors. */
+export async function maskedGroups(
   jobs: DashboardJobs,
   filter: Omit<InboxFilter, 'group'>,
-  options: Masking,
+  reader: Reader,
   { limit = 50, only = () => true }: GroupChoice = {},
-): Promise<DisplayedGroups> {
-  const found = await jobs.inbox.groups({ ...filter, newest: maxGrouped });
+): Promise<ShownGroups> {
+  const found = await jobs.inbox.groups({
+    ...filter,
+    newest: maxGrouped,
+    ...(!reader.mayReadMessages && { [byErrorKind]: true }),
+  });
   const all = found.groups.filter(only);
   const sumOf = (field: 'count' | 'failedAgain') => all.reduce((sum, group) => sum + group[field], 0);
+  const largest = all.slice(0, limit);
+  const needsMask = reader.mayReadMessages && reader.redact !== 'none';
+  const patterns = needsMask ? await maskedPatterns(jobs, largest, reader) : largest.map(({ pattern }) => pattern);
 
   return {
-    groups: await withMaskedPatterns(jobs, all.slice(0, limit), options),
+    groups: largest.map(({ id, consumer, name, count, replaying, failedAgain, last, examples }, index) => {
+      const pattern = patterns[index];
+      return { id, consumer, name, pattern, count, replaying, failedAgain, last, examples } as ShownGroup;
+    }),
     searchedTo: found.searchedTo,
     total: { groups: all.length, count: sumOf('count'), failedAgain: sumOf('failedAgain') },
   };
 }
 
-/**
- * An error can quote a secret of its content, so the pattern is made from the masked error of an example. If a replay has
- * just taken all examples, nothing can tell what is secret.
- */
-async function withMaskedPatterns(
+/** An error can quote a secret of its content, so the pattern is made from the masked error of an example. */
+async function maskedPatterns(
   jobs: DashboardJobs,
   groups: readonly InboxGroup[],
-  options: Masking,
-): Promise<DisplayedGroup[]> {
+  reader: Reader,
+): Promise<Array<string | null>> {
   const isExampleOf = (group: InboxGroup, { id, lastError }: DeadLetteredMessage) => {
-    const error = lastError ?? '';
-    return group.examples.includes(id) && groupPattern(error) === group.pattern;
+    return group.examples.includes(id) && groupPattern(lastError ?? '') === group.pattern;
   };
 
   const examples = [];
@@ -125,21 +126,11 @@ async function withMaskedPatterns(
     const { messages } = await jobs.inbox.list({ consumers: [consumer], ids }, { limit: 200 });
     examples.push(...own.flatMap(group => messages.find(letter => isExampleOf(group, letter)) ?? []));
   }
-  const masked = examples.length === 0 ? [] : await withKeys(jobs, examples, options);
-  const maskLabels = createRedactor(options);
+  const masked = await maskedDeadLetters(jobs, examples, reader);
 
   return groups.map(group => {
     const example = masked.find(({ id, consumer }) => consumer === group.consumer && group.examples.includes(id));
-    const error = example?.lastError;
-    if (!error) {
-      const hidden = group.pattern && mask;
-      return { ...group, pattern: options.redact === 'none' ? group.pattern : hidden, firstLine: hidden };
-    }
-
-    return {
-      ...group,
-      pattern: groupPattern(error, errorLineMask(example, options)),
-      firstLine: groupPattern(firstLine(error), maskLabels),
-    };
+    // If a replay has just taken all examples, nothing can tell what is secret.
+    return example?.lastError ? groupPattern(example.lastError) : group.pattern && mask;
   });
 }

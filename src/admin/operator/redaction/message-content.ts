@@ -1,8 +1,32 @@
+import type { ContentHead } from '../../../core/internal-api/message-search.ts';
 import type { JobDetails } from '../../../index.ts';
+import { errorKindText } from '../../message-groups.ts';
+import type { Reader } from '../shown/reader.ts';
 import type { Redact, RedactOptions } from './options.ts';
-import { completed } from './json-text.ts';
-import { isSecretKey, redacted, withoutSecrets, type Redacted } from './secrets.ts';
-import { withoutCutUrl } from './url-passwords.ts';
+import { mask } from './quoted-values.ts';
+import { createRedactor, isSecretKey, redacted, withoutSecrets, type Redacted } from './secrets.ts';
+
+export type MessageMask = (text: string, kind: 'field' | 'error') => string;
+
+/** What a user without `mayReadMessages` gets. */
+export const restrictedMask: MessageMask = (text, kind) => (kind === 'error' ? errorKindText(text) : mask);
+
+/**
+ * The one rule for the errors, key, correlation id and receipt of a message.
+ *
+ * @param contents none if the content isn't available. If one is cut, nothing can tell what is secret
+ */
+export function messageMask(reader: Reader, contents: readonly ContentHead[]): MessageMask {
+  if (!mayShow(reader, contents)) return restrictedMask;
+
+  const secrets = contents.flatMap(({ content }) => [...redactedContent(content, reader.redact).hidden.values()]);
+  const redact = createRedactor(reader, contents.length > 0 ? secrets : undefined);
+  return text => redact(text);
+}
+
+export function mayShow({ mayReadMessages, redact }: Reader, contents: readonly ContentHead[]): boolean {
+  return mayReadMessages && (redact === 'none' || !contents.some(({ isCut }) => isCut));
+}
 
 const wholeMask = '‹hidden content›';
 
@@ -23,30 +47,6 @@ export function redactedContent(content: string, redact: RedactOptions['redact']
     },
     hidden: new Map(),
   };
-}
-
-/** Content that isn't JSON may name a secret after its value, so this many characters before a cut aren't shown. */
-const cutMargin = 10_000;
-
-/** Like `redactedContent()`, for the beginning of a content. A function could decide by the rest, so it hides all. */
-export function redactedHead(head: string, redact: RedactOptions['redact']): Redacted {
-  const json = /^\s*["[{]/.test(head) ? completed(head, redact === 'none' ? text => text : withoutCutUrl) : '';
-  const isOfJson = isJson(json);
-  const content = redactedContent(isOfJson ? json : head, redact);
-
-  return {
-    get text() {
-      const { text } = content;
-      if (typeof redact === 'function' || text === wholeMask) return wholeMask;
-      return isOfJson || redact === 'none' ? text : `${text.slice(0, -cutMargin)}…`;
-    },
-    hidden: content.hidden,
-  };
-}
-
-/** No rule can find the secrets in a binary body, which may be compressed JSON, so any masking hides all of it. */
-export function redactedBase64(content: string, redact: RedactOptions['redact']): Redacted {
-  return { text: redact === 'none' ? content : '‹hidden binary content›', hidden: new Map() };
 }
 
 export function isJson(text: string): boolean {

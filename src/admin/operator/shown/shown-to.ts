@@ -8,6 +8,8 @@ import { jobCount, jobPage } from './job-lists.ts';
 import { maskOf } from './job-mask.ts';
 import { jobReport, type ReportOptions } from './job-report.ts';
 import { shownDetails, shownJobs } from './job-values.ts';
+import { shownMessages } from './messages.ts';
+import { monitoringReads } from './monitoring.ts';
 import { Source, type Reader } from './reader.ts';
 
 export type { ShownAuditEntry } from './audit.ts';
@@ -55,6 +57,8 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
     countByState: (scope: string | null, { queues, names }: ListFilter, now: Date) => {
       return stateCountsIn(source.for(scope).admin, { ...(scope !== null && { scope }), queues, names }, now);
     },
+    messages: () => shownMessages(source),
+    ...monitoringReads(source),
     audit: (filter: AuditFilter, page?: MessagePageOptions) => auditPage(source, filter, page),
   };
 }

@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import { inboxSummary } from '../../../../src/admin/operator/queries/incident.ts';
+import { countInbox } from '../../../../src/admin/operator/queries/incident.ts';
 import type { Jobs } from '../../../../src/index.ts';
 import { Operator } from '../../../cli/support/operator.ts';
 import type { TestJobs } from '../../../support/builders.ts';
@@ -74,6 +74,6 @@ export async function runCommand(target: Target, command: string): Promise<strin
 
 /** Whether `messages` and the dashboard, which the guide names, count no more replays of a consumer. */
 export async function haveReplaysFinished({ jobs }: Pick<Target, 'jobs'>, consumer: string): Promise<boolean> {
-  const summary = await inboxSummary(jobs as never);
+  const { summary } = await countInbox(jobs as never);
   return !summary!.replays.some(replays => replays.consumer === consumer);
 }

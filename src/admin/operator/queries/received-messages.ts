@@ -1,18 +1,19 @@
-import { findMessages, type FoundMessages } from '../../admin/operator/queries/messages.ts';
-import { deadLetterPages } from '../../admin/operator/replay-selection.ts';
-import { withoutSecrets } from '../../admin/operator/redaction/secrets.ts';
-import { outboxStates, type InboxFilter, type InboxPage, type Jobs } from '../../index.ts';
-import { listMasking } from '../output/masking.ts';
+import { outboxStates, type InboxFilter, type InboxPage } from '../../../index.ts';
+import type { DashboardJobs } from '../dashboard-jobs.ts';
+import type { Reader } from '../shown/reader.ts';
+import { withoutSecrets } from '../redaction/secrets.ts';
+import { deadLetterPages } from '../replay-selection.ts';
+import { findMessages, type FoundMessages } from './messages.ts';
 
 export type ReceivedFilter = Pick<InboxFilter, 'consumers' | 'names' | 'keys' | 'since' | 'before' | 'group'>;
 
-interface Bounds {
+export interface Bounds {
   readonly limit: number;
   /** How many messages to examine, where no index serves the filter. */
   readonly depth: number;
 }
 
-interface Listed<List> {
+export interface Listed<List> {
   readonly list: List;
   /** Whether `keys` has left out messages whose key is unknown. */
   readonly hasUnknownKeys: boolean;
@@ -20,7 +21,7 @@ interface Listed<List> {
 
 /** Unlike `inbox.list()`, `keys` also selects unstored dead letters that have their key in this database's outbox. */
 export async function listDeadLetters(
-  jobs: Jobs,
+  jobs: DashboardJobs,
   filter: ReceivedFilter,
   { limit, depth }: Bounds,
 ): Promise<Listed<InboxPage> & { readonly isTooDeep: boolean }> {
@@ -54,13 +55,14 @@ export async function listDeadLetters(
 
 /** Lists the failing receipts. `since` and `before` compare their time of arrival. */
 export async function listFailing(
-  jobs: Jobs,
+  jobs: DashboardJobs,
   { consumers, names, keys, since, before }: ReceivedFilter,
   { limit, depth }: Bounds,
+  reader: Reader,
 ): Promise<Listed<FoundMessages>> {
   const isFiltered = [consumers, keys, since, before].some(condition => condition !== undefined);
   const query = { by: 'failure', names, depth, limit: isFiltered ? Math.max(limit, depth) : limit } as const;
-  const found = await findMessages(jobs, query, listMasking);
+  const found = await findMessages(jobs, query, reader);
   if (!isFiltered) {
     return { list: found, hasUnknownKeys: false };
   }
@@ -74,7 +76,7 @@ export async function listFailing(
   let hasUnknownKeys = false;
   if (keys !== undefined) {
     // The search has masked the keys. The outbox has the originals of its own, and stored ones are compared masked.
-    const masked = keys.map(key => withoutSecrets(key, { redact: 'secrets' }));
+    const masked = keys.map(key => withoutSecrets(key, reader));
     const sent = await withOutboxKeys(jobs, receipts);
     hasUnknownKeys = sent.some(({ key, stored }) => key === undefined && stored === undefined);
     receipts = receipts.filter(({ stored }, index) => isOneOf(keys, sent[index]!.key) || isOneOf(masked, stored?.key));
@@ -92,7 +94,7 @@ const idsPerRead = 200;
 
 /** `key` is undefined for a message that this database's outbox doesn't have. */
 async function withOutboxKeys<M extends { readonly id: string; readonly name: string }>(
-  { outbox }: Jobs,
+  { outbox }: DashboardJobs,
   messages: readonly M[],
 ): Promise<Array<Omit<M, 'key'> & { readonly key: string | null | undefined }>> {
   const all = [];
