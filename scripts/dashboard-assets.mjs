@@ -2,6 +2,7 @@
 // `npm run build` and `npm test` run this first. The module is committed, because examples run from the sources.
 import fs from 'node:fs';
 import path from 'node:path';
+import { minifySync } from 'rolldown/utils';
 import { root, run } from './run.mjs';
 
 const target = 'src/dashboard/assets.ts';
@@ -27,15 +28,17 @@ export function staleAssets() {
 
 function moduleOfAssets(read) {
   const lines = Object.entries(sources).map(
-    ([name, file]) => `export const ${name} = ${JSON.stringify(withoutIndentation(read(file)))};\n`,
+    ([name, file]) => `export const ${name} = ${JSON.stringify(minified(file, read(file)))};\n`,
   );
 
   return ['// Generated from browser/ by scripts/dashboard-assets.mjs: change it there.\n', ...lines].join('');
 }
 
-/** Indentation is a third of the size. */
-function withoutIndentation(text) {
-  return text.replace(/^\s+/gm, '');
+/** The styles have no string that these replacements would change. */
+function minified(file, text) {
+  if (file.endsWith('.js')) return minifySync(file, text).code;
+
+  return text.replace(/\/\*[^]*?\*\//g, '').replace(/\s*([{};])\s*/g, '$1');
 }
 
 if (process.argv[1] === import.meta.filename) writeAssets();

@@ -14,20 +14,8 @@ const inJestWithEachMajor = args => runWithEachMajor(() => [jest, ...args]);
 const suites = {
   ...Object.fromEntries(Object.keys(jestSuites).map(name => [name, inJest])),
   mysql: inJestWithEachMajor,
-  browser: args => {
-    const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [
-      `--test-reporter=${name}`,
-      '--test-reporter-destination=stdout',
-    ]);
-    const command = [
-      '--disable-warning=ExperimentalWarning',
-      '--test',
-      ...reporters,
-      ...args,
-      'test/browser/*.test.mjs',
-    ];
-    process.exitCode = spawnSync(process.execPath, command, { cwd: root, stdio: 'inherit' }).status ?? 1;
-  },
+  browser: args => inBrowser('*', args),
+  'browser-actions': args => inBrowser('actions', args, { ALL_ACTIONS: '1' }),
   programs: async args => {
     installMikroOrm('6');
     process.env.DRIVERS ??= 'sqlite,postgresql,mysql,mariadb';
@@ -48,6 +36,16 @@ if (!Object.hasOwn(suites, suite)) exitWithChoices('`--suite`', Object.keys(suit
 process.env.TEST_SUITE = Object.hasOwn(jestSuites, suite) ? suite : ''; // `servers` calls `npm test` again
 writeAssets();
 await suites[suite](args);
+
+function inBrowser(files, args, variables) {
+  const reporters = ['spec', './test/support/node-test-reporter.mjs'].flatMap(name => [
+    `--test-reporter=${name}`,
+    '--test-reporter-destination=stdout',
+  ]);
+  const command = ['--disable-warning=ExperimentalWarning', '--test', ...reporters, ...args];
+  const options = { cwd: root, stdio: 'inherit', env: { ...process.env, ...variables } };
+  process.exitCode = spawnSync(process.execPath, [...command, `test/browser/${files}.test.mjs`], options).status ?? 1;
+}
 
 /** It must not block: a server that this process has started stalls when nothing reads its log. */
 async function runWithEachMajor(argumentsFor) {

@@ -159,7 +159,11 @@ live(
 );
 
 live('what an action answered goes away when the job has moved on', async ({ page, open, jobs }) => {
-  await open('page=job&scope=&id=first&told=retry.queued');
+  await jobs.cancel('first');
+  await open('page=job&scope=&id=first');
+  await page.getByRole('button', { name: 'Retry' }).click();
+  await page.getByText('The job was requeued').waitFor();
+  await page.waitForLoadState();
   await looksAfter(page, 5000);
   assert.equal(await page.getByText('The job was requeued').count(), 1);
   await jobs.cancel('first');

@@ -43,6 +43,7 @@
 
   const openedAt = new Date().toISOString();
   const intervalMs = Number(root.dataset.refresh) * 1000;
+  const hasFailed = 'failed' in root.dataset;
   const idleTimeoutMs = 30 * 60_000;
   const maxBackoffMs = 60_000;
   let lastActivityAt = Date.now();
@@ -223,7 +224,7 @@
       if (response.status === 404) return showPollingStatus('This item no longer exists.');
       if (!response.ok) throw new Error(String(response.status));
       // An error page has none of the regions. A URL with a fragment would only scroll.
-      if ('failed' in root.dataset) return location.replace(location.pathname + location.search);
+      if (hasFailed) return location.replace(location.pathname + location.search);
       updateLiveRegions(new DOMParser().parseFromString(await response.text(), 'text/html'));
       failures = 0;
       showPollingStatus('');
@@ -307,9 +308,11 @@
     showSelection();
     schedulePoll();
 
-    // Remove the action's result from the URL, so that a reload doesn't show its notice again.
+    // Remove the action's result from the URL, so that a reload doesn't show its notice again. An error page
+    // has yet to show it.
     const url = new URL(location.href);
-    for (const name of ['told', 'again', 'n', 'left', 'opened']) url.searchParams.delete(name);
+    if (!hasFailed) url.searchParams.delete('told');
+    url.searchParams.delete('opened');
     // The server may have chosen the view, and must not choose another one for an auto-refresh.
     const view = find('[data-view]')[0]?.dataset.view;
     if (view) url.searchParams.set('view', view);
