@@ -7,8 +7,9 @@ export const idempotencyStates = ['in_progress', 'completed'] as const;
 export type IdempotencyState = (typeof idempotencyStates)[number];
 
 /**
- * An idempotency key of `job.once()`, with the attempt that holds it or the stored result. Read-only. Timestamps are
- * microseconds since the Unix epoch, and absent values are null.
+ * An idempotency key of `job.once()`, with the attempt that holds it or the stored result. A row without an owner
+ * records a submitted dashboard form. Read-only. Timestamps are microseconds since the Unix epoch, and absent values
+ * are null.
  */
 class DurableIdempotencyClaim {
   /** The primary key: lower-case hex SHA-256 of the scope and the key, which are encoded with their lengths. */

@@ -63,13 +63,14 @@ forEachDriver(driver => {
     const send = (form: Record<string, string>) =>
       visitor.post(job, form, { ...everything, formFields: { token: '' } });
     const first = await open('1');
-    await send(first);
+    const answer = await send(first);
     await failAgain();
     on.clock.advance(120_000);
 
     const repeat = await send({ ...(await open('2')), request: first.request! });
 
     expect(await stateOfJob()).toBe('failed');
+    expect(await visitor.noticeOf(answer)).toBe('Job a: The job was requeued.');
     expect(await visitor.noticeOf(repeat)).toMatch(/already submitted 2 min ago .*Job a: The job was requeued/);
     expect(await visitor.noticeOf(await send(await open('3')))).toBe('Job a: The job was requeued.');
   });

@@ -18,6 +18,11 @@ const unchanged = 'Nothing was changed.';
 const notApplied = 'The action was not applied, unless you had submitted this form before.';
 const uncertain = 'The action may have been applied, in whole or in part.';
 
+/** After this time, a repeat may be meant as a new action, so its notice says that it wasn't applied. */
+const doubleClickMicros = 2e6;
+/** The suffix of the parameter `told` after such a repeat. */
+const lateRepeat = '_again';
+
 /** Runs a form's action once, and answers each repeat with the first result. An error page says what was applied. */
 export async function submitForm(
   context: Context,
@@ -43,7 +48,8 @@ export async function submitForm(
       effect = mayBeApplied;
       const first = await submission.awaitFirst();
       if (first?.outcome) {
-        return { to: { ...first.outcome.to, told } };
+        const isLate = context.now.getTime() * 1000 - first.at > doubleClickMicros;
+        return { to: { ...first.outcome.to, told: isLate ? told + lateRepeat : told } };
       }
       if (first !== null) {
         return unknownResultView(mayBeApplied);
@@ -142,19 +148,16 @@ function noticeOf({ kind, target, text }: Outcome): Notice {
   return { kind, text: html`${target !== undefined && html`<strong>${untrustedText(`${target}:`)}</strong> `}${text}` };
 }
 
-/** An older result isn't that of the click that the user has just made. */
-const freshMicros = 3e6;
-
 /** The result of the submission that the URL names. It is read from the database, so a crafted link can't word it. */
 export async function resultNoticeIn(context: Context, options: CheckedOptions): Promise<Notice | null> {
-  const told = context.query.get('told');
-  const record = told === null ? null : await submissionOf(context, options, told).read();
+  const told = context.query.get('told') ?? '';
+  const record = told === '' ? null : await submissionOf(context, options, told.replace(lateRepeat, '')).read();
   if (!record?.outcome) {
     return record && { kind: 'warn', text: uncertain };
   }
 
   const first = noticeOf(record.outcome);
-  if (context.now.getTime() * 1000 - record.at < freshMicros) {
+  if (!told.endsWith(lateRepeat)) {
     return first;
   }
 
