@@ -53,6 +53,13 @@ export interface DeadLetterGroups {
   readonly searchedTo: Date | null;
 }
 
+/** The option that replaces the grouping of `admin.overview()`. Registered, like those of `internal-api/keys.ts`. */
+export const failedGroups: unique symbol = Symbol.for('mikro-orm-jobs.failedGroups');
+
+export interface FailedGroupsOption {
+  readonly [failedGroups]?: (filter: JobFilter) => Promise<DeadLetterGroups>;
+}
+
 export const deadStates = ['failed', 'interrupted', 'cancelled'] as const;
 export type DeadState = (typeof deadStates)[number];
 

@@ -29,7 +29,7 @@ forEachDriver(driver => {
     ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 12],
     ['a scheduled job', { page: 'job', scope: '', id: 'later' }, 5],
     ['a text search, which also looks for a subject', { page: 'jobs', view: 'failed', text: 'route' }, 4],
-    ['groups of failed jobs', { page: 'failed' }, 1],
+    ['groups of failed jobs, and the payloads that mask them', { page: 'failed' }, 2],
     ['the question before a bulk action', { page: 'bulk', do: 'bulk-retry', view: 'failed' }, 3],
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],
     ['recurring jobs', { page: 'recurring' }, 1],

@@ -4,7 +4,13 @@ import { durationMs, type Duration } from '../../core/basics/duration.ts';
 import { errorText } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
-import { maxCount, type ExecutorProblem, type ExecutorSnapshot, type Lane } from '../../core/contracts/job-queries.ts';
+import {
+  maxCount,
+  type ExecutorProblem,
+  type ExecutorSnapshot,
+  type JobFilter,
+  type Lane,
+} from '../../core/contracts/job-queries.ts';
 import type { DueKey, LaneName } from '../../core/contracts/limits.ts';
 import type {
   HeldKeyFilter,
@@ -22,7 +28,7 @@ import { checkedInstant } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { serves, unservedSchedules } from '../../core/monitoring/unserved-jobs.ts';
 import { isDeclared } from '../../core/recurring/recurring-options.ts';
-import { groupsOf, type DeadLetterGroups } from '../dead-letter-groups.ts';
+import { failedGroups, groupsOf, type DeadLetterGroups, type FailedGroupsOption } from '../dead-letter-groups.ts';
 import { readKeyFacts, type KeyFacts, type LimitKeyCounts } from '../limits/key-facts.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { countOf, maxCounted, type Problem } from './problems.ts';
@@ -60,7 +66,7 @@ export interface Assessment extends Overview {
   readonly messageLagMs: number;
 }
 
-export interface Limits extends MessageLimits {
+export interface Limits extends MessageLimits, FailedGroupsOption {
   readonly maxLagMsOf: (queue: string) => number | null;
   /** How many failed jobs are grouped. */
   readonly failedJobs: number;
@@ -79,9 +85,14 @@ const dayMs = 86_400_000;
 /** How late a recurring job may be before it is reported: long enough for a restart of the only executor. */
 const recurringGraceMs = 60_000;
 
-export async function overviewOf(stores: ControlStores, options: OverviewOptions, clock: Clock): Promise<Overview> {
+export async function overviewOf(
+  stores: ControlStores,
+  options: OverviewOptions & FailedGroupsOption,
+  clock: Clock,
+): Promise<Overview> {
   checkKnown(options, ['maxLag', 'maxMessageLag', 'failedSince'] satisfies Array<keyof OverviewOptions>);
-  const { problems, executors, lanes, settings, limitKeys } = await assess(stores, limitsOf(options, clock), clock);
+  const limits = { ...limitsOf(options, clock), [failedGroups]: options[failedGroups] };
+  const { problems, executors, lanes, settings, limitKeys } = await assess(stores, limits, clock);
 
   return Object.freeze({ problems, executors, lanes, settings, ...(limitKeys && { limitKeys }) });
 }
@@ -142,7 +153,11 @@ async function readFacts(
   late?: AbortSignal,
 ): Promise<Facts> {
   const { jobs, queues, limits: limitKeys, recurring, outbox, inbox, messagingProblems, databaseWatch } = stores;
-  const { failedSince, failedJobs } = limits;
+  const {
+    failedSince,
+    failedJobs,
+    [failedGroups]: group = (filter: JobFilter) => groupsOf(jobs, filter, failedJobs),
+  } = limits;
   const read = <T>(query: () => T): T => {
     late?.throwIfAborted();
     return query();
@@ -170,7 +185,7 @@ async function readFacts(
   const scheduled = (await readIfGranted('recurring', () => recurringLanesOf(stores, nowMs))) ?? [];
   const isAnyOverdue = scheduled.some(({ nextFireAt }) => nowMs - msOf(nextFireAt) > recurringGraceMs);
   const firstDueRecurring = isAnyOverdue ? await read(() => mostOverdue(recurring, executors)) : undefined;
-  const failed = await read(() => groupsOf(jobs, { states: deadStates, finishedFrom: failedSince }, failedJobs));
+  const failed = await read(() => group({ states: deadStates, finishedFrom: failedSince }));
   const unsent = await readIfGranted('outbox', () => outbox?.backlog(maxCounted + 1));
   const received = (await readIfGranted('inbox', () => inbox?.list({}, null, maxCounted + 1))) ?? [];
   // A replay that hasn't started is still listed, so an application without dead letters needs no query for them.

@@ -1,7 +1,6 @@
 import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
 import { heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
-import { maskedPattern } from '../../admin/operator/redaction/group-pattern.ts';
 import { exitCodes } from '../cli-error.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatDuration, formatNumber, formatTime, shellQuote } from '../output/format.ts';
@@ -28,7 +27,7 @@ export const status: Command = {
     // Query this first: it throws if the tables are missing, which has its own exit code.
     const queues = await queueSummaries(jobs);
     const failedSince = parseTime('since', values.text('since') ?? '1d', terminal.now());
-    const overview = await jobs.admin.overview({ failedSince });
+    const overview = await invocation.shown.overview({ failedSince });
     const { inbox, hasTimedOut } = await inboxReport(invocation, {}, maxGroups);
     const held = await invocation.shown.messages().heldKeysOf(heldKeysIn(overview.problems), maxGroups);
     const isHealthy = overview.problems.length === 0;
@@ -66,10 +65,7 @@ async function jsonReport({ jobs, shown }: Invocation, { problems }: Overview, q
     health: await jobs.health(),
     queues,
     unknown: await jobs.admin.unknown(),
-    failed: (failed?.groups ?? []).map(group => ({
-      ...group,
-      pattern: maskedPattern(group, { redact: 'secrets' }),
-    })),
+    failed: failed?.groups ?? [],
     hasMoreFailed: failed?.isMore ?? false,
     outbox: await shown.messages().outboxCounts(),
   };
@@ -197,7 +193,7 @@ function findingOf(group: DeadLetterGroup, all: readonly DeadLetterGroup[], isMo
   const { state, name, version, count, last } = group;
   const isAmbiguous = all.some(other => other !== group && other.state === state && other.name === name);
   const verb = state === 'interrupted' ? 'interrupted' : 'failed';
-  const error = maskedPattern(group, { redact: 'secrets' }) ?? '';
+  const error = group.pattern ?? '';
 
   return [
     `${atLeast(formatCount(count, 'job'), isMore)} ${verb}, most recently at ${formatTime(last, now)}`,

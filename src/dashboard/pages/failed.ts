@@ -1,4 +1,4 @@
-import type { DeadLetterGroup } from '../../index.ts';
+import type { ShownGroup } from '../../admin/operator/shown/shown-to.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { periodStart, periods, scopeFields, scopeIn, subjectFilter, timeIn } from '../queries/job-list.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
@@ -12,8 +12,9 @@ import { reasonText } from '../components/job/job-summary.ts';
 import { scopeTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
 import { findJobs } from '../search/find-jobs.ts';
-import { withMaskedCauses } from '../queries/job-errors.ts';
 import type { Context, Page } from './page.ts';
+
+const pageSize = 100;
 
 /** Lists dead letters (failed and interrupted jobs), with one row per kind of error. */
 export const failedPage: Page = {
@@ -25,11 +26,14 @@ export const failedPage: Page = {
     const within = context.query.get('within');
     const finishedFrom = periodStart(within ?? undefined, context.now);
     const finishedBefore = timeIn(context, 'before');
-    const { groups, searchedTo } = await groupsOf(context, scope, {
+    const skip = Math.max(0, Number.parseInt(context.query.get('skip') ?? '') || 0);
+    const { groups, searchedTo } = await groupsOf(context, scope, skip, {
       ...subjectFilter(context.query),
       ...(finishedFrom && { finishedFrom }),
       ...(finishedBefore && { finishedBefore }),
     });
+    const shown = groups.slice(skip, skip + pageSize);
+    const smaller = groups.length - skip - pageSize;
     const isPartial = searchedTo !== null || finishedBefore !== undefined;
 
     return {
@@ -42,7 +46,8 @@ export const failedPage: Page = {
       body: html`${scopeTabs(context, scope)} ${periodTabs(context)}
         ${subject !== null && html`<div class="row filters">${chip(context.query, 'subject')}</div>`}
         <div data-live="groups">
-          ${groups.length > 0 ? tableOf(context, scope, await withMaskedCauses(context, groups), searchedTo !== null) : !isPartial && emptyState}
+          ${groups.length > 0 ? tableOf(context, scope, shown, searchedTo !== null) : !isPartial && emptyState}
+          ${smaller > 0 && html`<nav class="pager row" aria-label="Smaller groups"><a class="button" href="${linkWith(context.query, { skip: String(skip + pageSize) })}">Smaller groups (${numberText(smaller)})</a></nav>`}
           ${isPartial && pager(context, groups.length, searchedTo, finishedBefore)}
         </div>`, // prettier-ignore
     };
@@ -53,14 +58,15 @@ export const failedPage: Page = {
 async function groupsOf(
   context: Context,
   scope: string | null,
+  skip: number,
   filter: Pick<ListFilter, 'subject' | 'finishedFrom' | 'finishedBefore'>,
 ) {
-  const { deadLetters } = scope === null ? context.authorized.allScopes() : context.authorized.in(scope);
+  const dead = { ...filter, states: ['failed', 'interrupted'] } as const;
+  const options = { now: context.now, displayed: [skip, skip + pageSize] } as const;
   if (filter.subject === undefined) {
-    return deadLetters.groups({ ...filter, includeInterrupted: true });
+    return context.shown.groups(scope, dead, options);
   }
 
-  const dead = { ...filter, states: ['failed', 'interrupted'] } as const;
   const { jobs, next } = await findJobs(context, {
     scope,
     filter: dead,
@@ -68,7 +74,7 @@ async function groupsOf(
     cursor: null,
     isSelection: true,
   });
-  const found = await deadLetters.groups({ ...filter, includeInterrupted: true, ids: jobs.map(({ id }) => id) });
+  const found = await context.shown.groups(scope, { ...dead, ids: jobs.map(({ id }) => id) }, options);
   return { ...found, searchedTo: found.searchedTo ?? (next === null ? null : (jobs.at(-1)?.finishedAt ?? null)) };
 }
 
@@ -81,7 +87,7 @@ function pager({ query }: Context, found: number, searchedTo: Date | null, befor
   return html`<nav class="pager row" aria-label="Earlier jobs">
     <span>${found === 0 ? 'No failures found' : 'Counted'} among the jobs that finished ${searchedTo && html`since ${time(searchedTo)}`}
       ${searchedTo && before && 'and'} ${before && html`before ${time(before)}`}</span>
-    ${next && html`<a class="button" href="${linkWith(query, { before: next.toISOString(), since: null })}">Search further</a>`}
+    ${next && html`<a class="button" href="${linkWith(query, { before: next.toISOString(), since: null, skip: null })}">Search further</a>`}
   </nav>`; // prettier-ignore
 }
 
@@ -92,16 +98,16 @@ function periodTabs({ query }: Context): Html {
   ];
 
   return html`<nav class="tabs" aria-label="Time range">
-    ${choices.map(([within, label]) => html`<a href="${linkWith(query, { within, before: null, told: null })}" ${within === query.get('within') && html`aria-current="page"`}>${label}</a>`)}
+    ${choices.map(([within, label]) => html`<a href="${linkWith(query, { within, before: null, skip: null, told: null })}" ${within === query.get('within') && html`aria-current="page"`}>${label}</a>`)}
   </nav>`; // prettier-ignore
 }
 
-function tableOf(context: Context, scope: string | null, groups: readonly DeadLetterGroup[], isMore: boolean): Html {
+function tableOf(context: Context, scope: string | null, groups: readonly ShownGroup[], isMore: boolean): Html {
   return table({
     caption: 'Groups of failed jobs, largest first',
     rows: groups,
     columns: [
-      { label: 'Error', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'), context.query.get('subject'))}">${groupText(group, context.options)}</a>
+      { label: 'Error', kind: 'main', cell: group => html`<a href="${linkToGroup(group, scope, context.query.get('within'), context.query.get('subject'))}">${groupText(group)}</a>
         <span class="sub">${untrustedText(`${group.name}@${group.version}`)}${group.pattern !== null && html` · ${reasonText(group.reason)}`}</span>` },
       { label: 'Jobs', kind: 'number', cell: ({ count }) => numberText(count, isMore) },
       { label: 'Last failure', kind: 'small', cell: ({ last }) => age(last, context.now) },
@@ -111,7 +117,7 @@ function tableOf(context: Context, scope: string | null, groups: readonly DeadLe
 }
 
 /** The buttons link to the preview page of the bulk action. */
-function buttonsFor({ access, query }: Context, scope: string | null, { id, state }: DeadLetterGroup): Content {
+function buttonsFor({ access, query }: Context, scope: string | null, { id, state }: ShownGroup): Content {
   const possible: readonly BulkName[] = ['bulk-retry', 'bulk-purge'];
 
   return possible

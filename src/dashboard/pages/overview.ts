@@ -1,5 +1,5 @@
 import type { InboxSummary } from '../../core/internal-api/inbox-summary.ts';
-import type { BoundedCount, DeadLetterGroup, ExecutorSnapshot, Lane, Overview, Problem } from '../../index.ts';
+import type { BoundedCount, ExecutorSnapshot, Lane, Overview } from '../../index.ts';
 import { empty, jobsText } from '../components/elements.ts';
 import { actionButton } from '../components/form.ts';
 import { groupText, linkToGroup } from '../components/job/dead-letter-group.ts';
@@ -13,22 +13,25 @@ import { age } from '../components/time.ts';
 import { duration, numberText } from '../../admin/operator/format.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
-import type { CheckedOptions } from '../options.ts';
 import { heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import type { ShownGroups } from '../../admin/operator/queries/incident.ts';
-import { withMaskedCauses } from '../queries/job-errors.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import { stateCountsIn } from '../../admin/operator/queries/state-counts.ts';
+import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
+import type { ShownGroup, ShownOverview } from '../../admin/operator/shown/shown-to.ts';
 import type { Context, Page } from './page.ts';
 
 /** The overview reports the failures of the last day. */
 const dayMs = 86_400_000;
 
-const read = sharedQuery(async (jobs, { shown, options, now }) => {
+const read = async (jobs: DashboardJobs, { shown, options, now }: Context) => {
   const { maxLag } = options;
-  const overview = await jobs.admin.overview(maxLag === undefined ? {} : { maxLag });
+  const overview = await shown.overview(maxLag === undefined ? {} : { maxLag }, {
+    now,
+    displayed: [0, maxGroupsShown + 1],
+  });
   if (overview.problems.some(({ code }) => code === 'schema_missing')) {
     return { overview, rows: null, counts: null, inbox: null, statistics: null };
   }
@@ -37,7 +40,8 @@ const read = sharedQuery(async (jobs, { shown, options, now }) => {
   const counts = await nullIfTooSlow(stateCountsIn(jobs.admin, {}, now));
   const inbox = await shown.messages().countInbox();
   return { overview, rows, counts, inbox, statistics: await statisticsIn(jobs, now) };
-});
+};
+const [readAll, readRestricted] = [sharedQuery(read), sharedQuery(read)];
 
 const recentGroups = (_: unknown, { shown, now }: Context) => {
   const recent = { since: new Date(Math.max(now.getTime() - dayMs, 0)) };
@@ -51,12 +55,14 @@ export const overviewPage: Page = {
   menu: 'Overview',
   description: 'Overview',
   show: async context => {
-    const { overview, rows, counts, inbox, statistics } = await read(context);
+    const { overview, rows, counts, inbox, statistics } = await (
+      context.shown.reader.mayReadPayloads ? readAll : readRestricted
+    )(context);
     const letters = overview.problems.some(({ code }) => code === 'messages_dead_lettered')
       ? await (context.shown.reader.mayReadMessages ? groupsByText : groupsByKind)(context)
       : null;
     const alerts = [
-      ...(await alertsFor(context, overview, letters)),
+      ...alertsFor(context, overview, letters),
       ...(inbox?.hasTimedOut ? [uncountedAlert] : inbox?.summary ? replayAlerts(inbox.summary) : []),
     ];
     const held = await context.shown.messages().heldKeysOf(heldKeysIn(overview.problems), maxKeysShown);
@@ -140,30 +146,17 @@ const maxGroupsShown = 3;
 const maxNamesShown = 5;
 
 /** Converts the problems that `admin.overview()` found to alerts, in the same order: most serious first. */
-async function alertsFor(
-  context: Context,
-  { problems, executors }: Overview,
-  letters: ShownGroups | null,
-): Promise<Alert[]> {
+function alertsFor(context: Context, { problems, executors }: ShownOverview, letters: ShownGroups | null): Alert[] {
   const alerts = [];
   for (const problem of problems) {
     if (problem.code === 'messages_dead_lettered' && letters?.groups.length) {
       alerts.push(messageGroupsAlert(letters));
     } else {
-      alerts.push(...alertsForProblem(await withShownGroupsMasked(context, problem), executors, context));
+      alerts.push(...alertsForProblem(problem, executors, context));
     }
   }
 
   return alerts;
-}
-
-async function withShownGroupsMasked(context: Context, problem: Problem): Promise<Problem> {
-  if (problem.code !== 'jobs_failed') {
-    return problem;
-  }
-
-  const shown = await withMaskedCauses(context, problem.groups.slice(0, maxGroupsShown + 1));
-  return { ...problem, groups: [...shown, ...problem.groups.slice(shown.length)] };
 }
 
 const uncountedAlert = alert(
@@ -200,9 +193,9 @@ function messageGroupsAlert({ groups, searchedTo, total }: ShownGroups): Alert {
 }
 
 function alertsForProblem(
-  problem: Problem,
+  problem: ShownOverview['problems'][number],
   executors: readonly ExecutorSnapshot[],
-  { options, now, access }: Context,
+  { now, access }: Context,
 ): Alert[] {
   const toExecutors = linkTo({ page: 'executors' });
 
@@ -269,7 +262,7 @@ function alertsForProblem(
       return [{ ...alert('bad', text, href), buttons }];
     }
     case 'jobs_failed':
-      return deadLetterAlerts(problem.groups, problem.isMore, options, now);
+      return deadLetterAlerts(problem.groups, problem.isMore, now);
     case 'messaging_unhealthy': {
       const { code, message } = problem.problem;
       const text = html`Messaging reports ${untrustedText(code)}. <span class="sub">${untrustedText(message)}</span>`;
@@ -330,24 +323,19 @@ function unhandledJobAlerts(unserved: readonly Lane[], executors: readonly Execu
   return [{ kind: 'bad', text: html`No executor handles ${names}: ${waiting}.`, href, label: 'How to fix' }];
 }
 
-function deadLetterAlerts(
-  groups: readonly DeadLetterGroup[],
-  isMore: boolean,
-  options: CheckedOptions,
-  now: Date,
-): Alert[] {
+function deadLetterAlerts(groups: readonly ShownGroup[], isMore: boolean, now: Date): Alert[] {
   // A summary of one group would take as much room as the group.
   const shown = groups.length === maxGroupsShown + 1 ? groups.length : maxGroupsShown;
   const others = groups.slice(shown);
   const alerts = groups.slice(0, shown).map((group): Alert => {
     const isFailed = group.state === 'failed';
-    const verb = isFailed ? 'failed' : group.count === 1 ? 'was interrupted' : 'were interrupted';
+    const verb = isFailed ? 'failed' : group.count === 1 && !isMore ? 'was interrupted' : 'were interrupted';
 
     return {
       kind: isFailed ? 'bad' : 'warn',
       text: html`${numberText(group.count, isMore)} ${untrustedText(group.name)}
         ${group.count === 1 && !isMore ? 'job' : 'jobs'} ${verb}${group.count > 1 && ', most recently'}
-        ${age(group.last, now)}. <span class="sub">${groupText(group, options)}</span>`,
+        ${age(group.last, now)}. <span class="sub">${groupText(group)}</span>`,
       href: linkToGroup(group, null, '24h'),
       label: 'View',
     };

@@ -1,9 +1,7 @@
 import { errorSummary, firstLine } from '../../core/input/error-summary.ts';
-import type { DeadLetterGroup, JobKey, JobSnapshot } from '../../index.ts';
+import type { JobKey, JobSnapshot } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import { displayedJob } from '../../admin/operator/redaction/displayed-job.ts';
-import { patternWith } from '../../admin/operator/redaction/group-pattern.ts';
-import { createRedactor } from '../../admin/operator/redaction/secrets.ts';
 import { cached, cacheKey, payloadOwner } from './job-rows.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 
@@ -25,28 +23,6 @@ export async function withErrorLines<Job extends JobSnapshot>(
   }
 
   return rows;
-}
-
-/** Masks each pattern that shows more than a first line with the payload of the group's latest job. */
-export async function withMaskedCauses(
-  context: Context,
-  groups: readonly DeadLetterGroup[],
-): Promise<DeadLetterGroup[]> {
-  const maskLabels = createRedactor(context.options);
-  const masked = [];
-  for (const group of groups) {
-    const [latest] = group.examples;
-    if (latest === undefined || patternWith(group, firstLine) === group.pattern) {
-      masked.push(group);
-      continue;
-    }
-
-    const read = () => maskedBy(context, latest, mask => patternWith(group, mask) ?? undefined);
-    const pattern = await cached(payloadOwner(context), JSON.stringify(['pattern', group.id, latest]), read);
-    masked.push({ ...group, pattern: pattern ?? patternWith(group, text => maskLabels(firstLine(text))) });
-  }
-
-  return masked;
 }
 
 /** A cause may quote a secret without a label, which only the payload identifies. Undefined if that can't be read. */

@@ -4,7 +4,7 @@ type CountFilter = Pick<JobFilter, 'scope' | 'queues' | 'names'>;
 
 interface CacheEntry {
   readonly at: number;
-  readonly counts: StateCounts;
+  readonly counts: unknown;
 }
 
 const ttlMs = 15_000;
@@ -15,22 +15,35 @@ const maxFilters = 200;
 
 const caches = new WeakMap<Admin, Map<string, CacheEntry>>();
 
-/**
- * The number of jobs in each state. Counting thousands of jobs takes longer than the rest of a page, so those counts
- * are cached per filter, for all users. The caller checks that the user may see the filter's scope.
- */
-export async function stateCountsIn(admin: Admin, filter: CountFilter, now: Date): Promise<StateCounts> {
+/** The number of jobs in each state. The caller checks that the user may see the filter's scope. */
+export function stateCountsIn(admin: Admin, filter: CountFilter, now: Date): Promise<StateCounts> {
+  return cachedIfLarge(
+    admin,
+    [filter.scope, filter.queues, filter.names],
+    now,
+    () => admin.countByState(filter),
+    counts => Math.max(...Object.values(counts).map(({ count, isMore }) => (isMore ? Infinity : count))),
+  );
+}
+
+/** Counting thousands of jobs takes longer than the rest of a page, so those counts are cached for all users. */
+export async function cachedIfLarge<T>(
+  admin: Admin,
+  filter: readonly unknown[],
+  now: Date,
+  count: () => Promise<T>,
+  sizeOf: (counts: T) => number,
+): Promise<T> {
   const cache = caches.get(admin) ?? new Map<string, CacheEntry>();
   caches.set(admin, cache);
-  const key = JSON.stringify([filter.scope, filter.queues, filter.names]);
-  const [last, at] = [cache.get(key), now.getTime()];
-  if (last !== undefined && at >= last.at && at - last.at < ttlMs) {
-    return last.counts;
+  const [key, at] = [JSON.stringify(filter), now.getTime()];
+  cache.forEach((entry, each) => (at < entry.at || at - entry.at >= ttlMs) && cache.delete(each));
+  if (cache.has(key)) {
+    return cache.get(key)!.counts as T;
   }
 
-  const counts = await admin.countByState(filter);
-  cache.delete(key);
-  if (Object.values(counts).some(({ count, isMore }) => isMore || count >= cachedFrom)) {
+  const counts = await count();
+  if (sizeOf(counts) >= cachedFrom) {
     cache.set(key, { at, counts });
   }
   if (cache.size > maxFilters) {

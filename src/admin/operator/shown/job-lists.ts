@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
-import { timeLimited } from '../../../core/internal-api/keys.ts';
 import { InvalidOptionError, type BoundedCount, type JobPage, type PageOptions } from '../../../index.ts';
+import { isGroupByKind } from '../../dead-letter-groups.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
 import { nullIfTooSlow } from '../queries/too-slow.ts';
 import { maskOf, restrictedMask } from './job-mask.ts';
@@ -22,6 +22,10 @@ export function allowedFilter<Filter extends ListFilter>({ mayReadPayloads }: Re
     return filter;
   }
 
+  if (filter.group !== undefined && !isGroupByKind(filter.group)) {
+    const message = 'This group is formed by the text of an error, which requires the permission mayReadPayloads.';
+    throw new InvalidOptionError('group', 'be omitted', undefined, { message });
+  }
   const hidden = (['subject', 'metadata'] as const).find(field => filter[field] !== undefined);
   if (hidden !== undefined) {
     const message = `Filtering by ${hidden} requires the permission mayReadPayloads.`;
@@ -89,16 +93,13 @@ export function storedPage(source: Source, scope: string | null, given: ListFilt
   return scope === null ? source.allScopes().admin.list(filter, page) : source.in(scope).list(filter, page);
 }
 
-/** The limit for counting the jobs of a dead-letter group (failed jobs with the same kind of error). */
-const maxGroupCount = 1000;
-
-/** Counts the matching jobs, up to 10,000, or up to `maxGroupCount` with a `group` filter. */
+/** Counts the matching jobs, up to 10,000. */
 export async function jobCount(source: Source, scope: string | null, given: ListFilter): Promise<BoundedCount> {
   const filter = allowedFilter(source.reader, given);
   if (filter.group !== undefined) {
-    const options = { limit: maxGroupCount, preview: true, [timeLimited]: true };
-    const { affected } = await deadLettersIn(source, scope).resurrect(deadLetterFilter(filter), options);
-    return { count: affected, isMore: affected === maxGroupCount };
+    const { groups, searchedTo } = await deadLettersIn(source, scope).groups(deadLetterFilter(filter));
+    // A group by class and code may have several patterns.
+    return { count: groups.reduce((sum, { count }) => sum + count, 0), isMore: searchedTo !== null };
   }
 
   return source.for(scope).admin.count({ ...filter, ...(scope !== null && { scope }) });

@@ -10,10 +10,15 @@ import type {
 } from '../../../index.ts';
 import type { RecurringPageOptions } from '../../recurring.ts';
 import { mask } from '../redaction/quoted-values.ts';
+import { withShownGroups, type GroupOptions, type ShownGroups } from './groups.ts';
 import { masksOf, plainMask } from './job-mask.ts';
 import { asShown, ScopeError, type Reader, type Shown, type Source } from './reader.ts';
 
-export type ShownOverview = Shown<Overview>;
+type ShownProblem =
+  | Exclude<Problem, { code: 'jobs_failed' }>
+  | (Omit<Extract<Problem, { code: 'jobs_failed' }>, 'groups'> & Pick<ShownGroups, 'groups'>);
+
+export type ShownOverview = Shown<Omit<Overview, 'problems'> & { readonly problems: readonly ShownProblem[] }>;
 
 /** The reads about the whole system. Those that pass their result on return only names, states, counts and times. */
 export function monitoringReads(source: Source) {
@@ -21,7 +26,9 @@ export function monitoringReads(source: Source) {
   const admin = () => source.allScopes().admin;
 
   return {
-    overview: async (options?: OverviewOptions) => shownOverview(source, await admin().overview(options)),
+    overview: async (options: OverviewOptions = {}, groups: GroupOptions = {}) => {
+      return shownOverview(source, await admin().overview({ ...options, ...withShownGroups(source, groups) }));
+    },
     executors: async (options?: { readonly all?: boolean }) => {
       return (await admin().executors(options)).map(executor => shownExecutor(reader, executor));
     },
@@ -55,7 +62,7 @@ async function shownOverview(source: Source, overview: Overview): Promise<ShownO
     source,
     overview.problems.filter(problem => problem.code === 'key_blocked'),
   );
-  const problems: Problem[] = [];
+  const problems: ShownProblem[] = [];
   for (const problem of overview.problems) {
     problems.push(
       problem.code === 'key_blocked'
@@ -69,7 +76,7 @@ async function shownOverview(source: Source, overview: Overview): Promise<ShownO
 }
 
 /** Names every code, so that a new problem compiles only after somebody has decided how it is shown. */
-async function shownTrouble(source: Source, problem: Exclude<Problem, { code: 'key_blocked' }>): Promise<Problem> {
+async function shownTrouble(source: Source, problem: Exclude<Problem, { code: 'key_blocked' }>): Promise<ShownProblem> {
   const { reader } = source;
 
   switch (problem.code) {
@@ -85,7 +92,8 @@ async function shownTrouble(source: Source, problem: Exclude<Problem, { code: 'k
       // Only a message's content tells which part of its key is secret, so the message reads supply the key.
       return { ...problem, keys: problem.keys.map(held => ({ ...held, key: mask })) };
     case 'jobs_failed':
-      return problem;
+      // `withShownGroups()` has supplied its groups.
+      return problem as ShownProblem;
     case 'schema_missing':
     case 'database_silent':
     case 'jobs_orphaned':

@@ -4,6 +4,7 @@ import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
 import { auditPage } from './audit.ts';
+import { shownGroups, type GroupOptions } from './groups.ts';
 import { jobCount, jobPage } from './job-lists.ts';
 import { maskOf } from './job-mask.ts';
 import { jobReport, type ReportOptions } from './job-report.ts';
@@ -13,9 +14,11 @@ import { monitoringReads } from './monitoring.ts';
 import { Source, type Reader } from './reader.ts';
 
 export type { ShownAuditEntry } from './audit.ts';
+export type { ShownGroup } from './groups.ts';
 export type { ShownPage } from './job-lists.ts';
 export type { JobReport, ShownFamily, ShownLog, ShownWhy } from './job-report.ts';
 export type { ShownAttempt, ShownDetails, ShownJob, ShownStep } from './job-values.ts';
+export type { ShownOverview } from './monitoring.ts';
 export type { Reader } from './reader.ts';
 
 export type ShownJobs = ReturnType<typeof shownTo>;
@@ -57,6 +60,8 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
     countByState: (scope: string | null, { queues, names }: ListFilter, now: Date) => {
       return stateCountsIn(source.for(scope).admin, { ...(scope !== null && { scope }), queues, names }, now);
     },
+    groups: (scope: string | null, filter: ListFilter, options?: GroupOptions) =>
+      shownGroups(source, scope, filter, options),
     messages: () => shownMessages(source),
     ...monitoringReads(source),
     audit: (filter: AuditFilter, page?: MessagePageOptions) => auditPage(source, filter, page),

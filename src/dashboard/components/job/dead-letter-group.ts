@@ -1,19 +1,16 @@
-import type { DeadLetterGroup } from '../../../index.ts';
+import type { ShownGroup } from '../../../admin/operator/shown/shown-to.ts';
 import { html, untrustedText, type Html } from '../../html.ts';
 import { scopeFields } from '../../queries/job-list.ts';
 import { linkTo } from '../../links.ts';
-import type { CheckedOptions } from '../../options.ts';
-import { maskedPattern } from '../../../admin/operator/redaction/group-pattern.ts';
 import { reasonText } from './job-summary.ts';
 
 /**
  * Describes a dead-letter group (failed jobs with the same kind of error) by its error pattern, or else by its failure
  * reason.
  */
-export function groupText(group: DeadLetterGroup, options: CheckedOptions): Html {
-  const pattern = maskedPattern(group, options);
+export function groupText({ pattern, reason }: ShownGroup): Html {
   return pattern === null
-    ? html`${reasonText(group.reason) ?? 'No error recorded'}`
+    ? html`${reasonText(reason) ?? 'No error recorded'}`
     : html`<span class="cut">${untrustedText(pattern)}</span>`;
 }
 
@@ -24,7 +21,7 @@ export function groupText(group: DeadLetterGroup, options: CheckedOptions): Html
  * @param within the time range in which the group's jobs were counted, such as `24h`; null: all time
  */
 export function linkToGroup(
-  { id, state }: DeadLetterGroup,
+  { id, state }: ShownGroup,
   scope: string | null,
   within: string | null,
   subject: string | null = null,
