@@ -19,7 +19,7 @@ function saved(edited: string, original: string, redact: RedactOptions['redact']
 describe('secrets', () => {
   test.each(
     `password dbPassword PGPASSWORD API_KEY apiKey accessToken cardNumber CVV x-authorization cookies privateKey
-     private_key accessKey pwd pass auth jwt sessionId JSESSIONID otp pin signature accesstoken creditcard secretkey`.split(
+     private_key accessKey pwd pass auth jwt sessionId JSESSIONID otp pin signature accesstoken creditcard secretkey AccountKey`.split(
       /\s+/,
     ),
   )('%s is a secret', key => expect(isSecretKey(key)).toBe(true));

@@ -3,9 +3,9 @@ import type { Span } from './quoted-values.ts';
 /** These may end a longer word, as in `accesstoken` or `PGPASSWORD`. A hyphen stands between two words of a key. */
 const distinctWords =
   'pass(?:word|wd|phrase|code)|secret|token|authorization|cookie|credential|signature|credit-?card|' +
-  '(?:api|private|access|signing|encryption)-?key|sess(?:ion)?-?id';
+  '(?:api|private|access|account|signing|encryption)-?key|sess(?:ion)?-?id';
 /** These count only as whole words, or `author`, `compass` and `spinner` would be secrets. */
-const shortWords = 'pass|pwd|auth|jwt|t?otp|pin|sig|card|cvv|cvc|iban|ssn';
+const shortWords = 'pass|pwd|o?auth|jwt|t?otp|pin|sig|card|cvv|cvc|iban|ssn';
 const secretWord = new RegExp(`(?:${distinctWords}|\\b(?:${shortWords}))(?:s|key|hash|number)?\\b`);
 const distinctWord = new RegExp(distinctWords, 'i');
 /** Names that describe a secret without holding one, such as `tokenCount`, `maxTokens` and `TokenExpiredError`. */
