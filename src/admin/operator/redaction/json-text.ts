@@ -127,38 +127,6 @@ function stringEnd(text: string, start: number): number | undefined {
   return undefined;
 }
 
-/**
- * Completes the beginning of a JSON text, so that each value keeps its path. A cut string ends with an ellipsis, and a
- * cut key or number is dropped.
- *
- * @param shorten returns the part to keep of a cut string's source text
- */
-export function completed(head: string, shorten: (literal: string) => string): string {
-  const closers: string[] = [];
-  let [end, previous, cutString] = [0, '', ''];
-
-  for (const { text, start } of tokensOf(head)) {
-    const isKey = closers.at(-1) === '}' && previous !== ':';
-    const isLast = start + text.length === head.length;
-    if (isStart(text)) closers.push(text === '[' ? ']' : '}');
-    else if (text === ']' || text === '}') closers.pop();
-
-    if (/^[[\]{}]/.test(text) || !(isKey || isLast || text === ',' || text === ':')) {
-      end = start + text.length;
-    } else if (!isKey && isLast && text.startsWith('"')) {
-      end = start;
-      cutString = stringEnd(text, 0) === undefined ? `${withoutIncompleteEscape(shorten(text))}…"` : text;
-    }
-    previous = text;
-  }
-
-  return head.slice(0, end) + cutString + closers.reverse().join('');
-}
-
-function withoutIncompleteEscape(literal: string): string {
-  return literal.replace(/(\\u[\da-f]{4}|\\[^u])|\\(?:u[\da-f]*)?$/gi, '$1');
-}
-
 function positionIn(container: OpenContainer | undefined): { path: string; key: string | null } {
   if (container === undefined) {
     return { path: '', key: null };

@@ -82,9 +82,3 @@ export function urlPasswordEnds(text: string): Span[] {
     .filter(({ index }) => index >= minCutOffset)
     .map(({ 0: found, index }) => ({ start: index, end: index + found.length }));
 }
-
-/** Removes the last URL of a cut text, unless more words follow it than a password may have. Its `@` may be lost. */
-export function withoutCutUrl(text: string): string {
-  const last = [...text.matchAll(afterScheme)].at(-1)?.index ?? text.length;
-  return text.slice(last).split(' ', 7).length < 7 ? text.slice(0, last) : text;
-}
