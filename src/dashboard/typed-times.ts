@@ -8,17 +8,19 @@ type Reader = Pick<Context, 'query' | 'now'>;
 /**
  * Reads a time in a filter. Without an offset, it is in the zone that the page showed (`zone`), or else in UTC.
  *
+ * @param input the name of its field
  * @throws BadRequestError unless the text has exactly one meaning
  */
-export function typedTime({ query, now }: Reader, typed: string, role: 'since' | 'before' = 'before'): TypedTime {
+export function typedTime({ query, now }: Reader, typed: string, input = 'before'): TypedTime {
+  const role = input === 'before' ? input : 'since';
   const zone = query.get('zone') || 'UTC';
   const isKnownZone = isTimeZone(zone);
   const time = parseTime(typed, { now: now.getTime(), role, timeZone: isKnownZone ? zone : 'UTC' });
   if ('problem' in time) {
-    throw invalidValue('time', typed, time.problem);
+    throw invalidValue('time', typed, time.problem, input);
   }
   if (time.isLocal && !isKnownZone) {
-    throw invalidValue('time', typed, `The server doesn’t know your time zone. ${offsetAdvice}`);
+    throw invalidValue('time', typed, `The server doesn’t know your time zone. ${offsetAdvice}`, input);
   }
 
   return time;
@@ -43,15 +45,15 @@ export function withResolvedTimes(reader: Reader, page: PageName): URLSearchPara
   for (const name of timeFields[page] ?? []) {
     const text = resolved.get(name);
     if (text?.trim()) {
-      resolved.set(name, resolvedText(reader, page, text, name === 'before' ? name : 'since'));
+      resolved.set(name, resolvedText(reader, page, text, name));
     }
   }
 
   return resolved;
 }
 
-function resolvedText(reader: Reader, page: PageName, text: string, role: 'since' | 'before'): string {
-  const { at, duration, isLocal } = typedTime(reader, text, role);
+function resolvedText(reader: Reader, page: PageName, text: string, input: string): string {
+  const { at, duration, isLocal } = typedTime(reader, text, input);
   // Every replica reads a date as UTC.
   const isUtcDate = /^[\d-]{10}$/.test(text) && !reader.query.get('zone');
   // The list links to this preview with absolute times. Any other link leaves open which clock its author read.

@@ -150,8 +150,8 @@ forEachDriver(driver => {
     expect((await visitor.get(job, tenant)).text).not.toMatch(/globex|their-job|page=limits/);
 
     await on.jobs.limits.pause('ledger', { actor: 'operator-ben' });
-    expect(await read(job)).toContain('ledger was paused by operator-ben');
-    expect(await read(job, tenant)).toContain('ledger was paused now');
+    expect(await read(job)).toContain('ledger is paused. Its settings were last changed by operator-ben');
+    expect(await read(job, tenant)).toContain('ledger is paused. Its settings were last changed now');
   });
 
   test("a key that repeats a secret of the payload is masked on the job's page, also in links", async () => {
@@ -161,7 +161,7 @@ forEachDriver(driver => {
 
     const { text } = await new Visitor(on, { redact: 'all' }).get({ page: 'job', scope: '', id: 'keyed' });
 
-    expect(textOf(text)).toMatch(/Limit key \S+ was paused/);
+    expect(textOf(text)).toMatch(/Limit key \S+ is paused/);
     expect(text).not.toContain('s3cr3t');
   });
 });

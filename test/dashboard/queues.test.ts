@@ -29,7 +29,7 @@ forEachDriver(driver => {
       to: '?page=queues',
       notice: expect.stringContaining('Queue mail: The queue is paused'),
     });
-    expect(await textOfQueues()).toMatch(/mail paused by ann , now Resume/);
+    expect(await textOfQueues()).toMatch(/mail paused Changed by ann , now Resume/);
 
     await visitor.post({ page: 'queues' }, { action: 'resume-queue', queue: 'mail' });
     expect(await on.jobs.queues.list()).toMatchObject([{ name: 'mail', isPaused: false, changedBy: 'ann' }]);
@@ -56,7 +56,7 @@ forEachDriver(driver => {
 
     const { headers } = await pause(' mail ');
     expect(await visitor.noticeOf({ headers })).toContain('check the spelling of its name');
-    expect(await textOfQueues()).toMatch(/mail paused by ann , now Resume/);
+    expect(await textOfQueues()).toMatch(/mail paused Changed by ann , now Resume/);
     await on.jobs.submit(aSubmission({ queue: 'mail' }));
     expect(await on.store.claim(aClaim())).toMatchObject({ attempts: [] });
 

@@ -14,7 +14,7 @@ export interface Action {
 }
 
 export interface ResultNotice extends Notice {
-  /** `{n}` and `{left}` are replaced with the counts in `ActionResult`. */
+  /** `{n}`, `{left}` and `{dependents}` are replaced with the counts in `ActionResult`. */
   readonly text: string;
   /** Replaces `text` when `n` is 1. */
   readonly singular?: string;
@@ -30,6 +30,8 @@ export interface ActionResult {
   readonly target?: string;
   readonly n?: number;
   readonly left?: BoundedCount;
+  /** How many further jobs were requeued because their parents were. */
+  readonly dependents?: number;
 }
 
 /** An `ActionResult` as it is stored: with its text, because another release may show it. */

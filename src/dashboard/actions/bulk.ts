@@ -15,14 +15,14 @@ import { BadRequestError } from '../http/http-errors.ts';
 import { successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
 
 export const bulkRetry = bulkAction('bulk-retry', {
-  one: '1 job was requeued.',
-  done: '{n} jobs were requeued.',
+  one: '1 job was requeued{dependents}.',
+  done: '{n} jobs were requeued{dependents}.',
   none: 'No jobs were requeued: they depend on failed or cancelled jobs, have had an onCancel job, or have changed since the preview.',
-  part: '{n} jobs were requeued. {left} remaining: continue below.',
+  part: '{n} jobs were requeued{dependents}. {left} remaining: continue below.',
 });
 export const bulkCancel = bulkAction('bulk-cancel', {
-  one: '1 job was cancelled. If it is running, it stops when its handler reacts to the abort signal.',
-  done: '{n} jobs were cancelled. Running jobs stop when their handlers react to the abort signal.',
+  one: '1 job was cancelled. Jobs that depend on it are cancelled too. If it is running, it stops when its handler reacts to the abort signal.',
+  done: '{n} jobs were cancelled. Jobs that depend on them are cancelled too. Running jobs stop when their handlers react to the abort signal.',
   none: 'No jobs were cancelled: they have finished, their cancellation was already requested, or they are onCancel jobs, which you must select or filter by name.',
   part: '{n} jobs were cancelled. {left} remaining: continue below.',
 });
@@ -76,9 +76,11 @@ async function planFromForm(context: Context, name: BulkName, form: URLSearchPar
 
 async function applyPlan(context: Context, plan: BulkPlan): Promise<ActionResult> {
   const { name, until, selected, next } = plan;
-  let n = 0;
+  let [n, dependents] = [0, 0];
   for (const target of await orderedTargets(context, plan)) {
-    n += (await applyBulkAction(context, name, target)).affected;
+    const answer = await applyBulkAction(context, name, target);
+    n += answer.affected;
+    dependents += answer.dependents ?? 0;
   }
   const left = selected === undefined ? await countsOf(context, plan) : { count: 0, isMore: false };
 
@@ -86,6 +88,6 @@ async function applyPlan(context: Context, plan: BulkPlan): Promise<ActionResult
   const match = context.query.get('match');
   const nextStep = { page: 'bulk', do: name, ...list, match, until: until.toISOString(), further: next } as const;
   return n > 0 && left.count > 0
-    ? { to: nextStep, code: `${name}.part`, n, left }
-    : { to: next ? nextStep : { page: 'jobs', ...list }, code: `${name}.${n > 0 ? 'done' : 'none'}`, n };
+    ? { to: nextStep, code: `${name}.part`, n, dependents, left }
+    : { to: next ? nextStep : { page: 'jobs', ...list }, code: `${name}.${n > 0 ? 'done' : 'none'}`, n, dependents };
 }

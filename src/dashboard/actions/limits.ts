@@ -81,7 +81,7 @@ function limitIn<T>(form: URLSearchParams, name: keyof typeof limitRules, parse:
   if (value === null && text !== '') {
     const advice = periodAdvice(text) ?? 'To run no jobs, pause the key.';
     const fix = `Use ${limitRules[name]}, or leave it empty for the definition’s limit. ${advice}`;
-    throw invalidValue(`${name} limit`, text, fix);
+    throw invalidValue(`${name} limit`, text, fix, name);
   }
 
   return value;

@@ -10,6 +10,9 @@ export const pauseQueue: Action = {
   },
   run: async ({ authorized, access, query }, form) => {
     const enteredName = form.get('typed')?.trim();
+    if (enteredName === '') {
+      throw invalidValue('queue name', '', 'Enter the name that your jobs use.', 'typed');
+    }
     const queue = enteredName ?? queueIn(form);
     const { awaiting, queued, running } = await authorized.allScopes().queues.pause(queue, { actor: access.actor });
     const isEmpty = awaiting + queued + running === 0;
@@ -36,6 +39,7 @@ export const limitQueue = queueAction(
         'concurrency limit',
         limit,
         'Use a positive integer, or leave it empty for no limit. To run no jobs, pause the queue.',
+        'cap',
       );
     }
 

@@ -35,6 +35,7 @@ export function layout({ context, view, menu, nonce, resultNotice }: Frame): Htm
         <a class="brand" href="?">${untrustedText(options.title)}</a>
         <form class="search" role="search">
           <input type="hidden" name="page" value="jobs" />
+          ${access.scopes !== 'all' && query.has('scope') && html`<input type="hidden" name="scope" value="${query.get('scope')}" />`}
           <input
             type="search"
             name="find"

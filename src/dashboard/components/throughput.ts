@@ -7,7 +7,7 @@ import { duration, numberText } from '../../admin/operator/format.ts';
 /** The throughput card for the last three hours: started attempts, failed jobs, wait time and run time. */
 export function throughput({ total, periods }: Statistics, now: Date): Html {
   const bars = periods.map(({ since, started, failed }) => ({
-    title: `${since.toISOString().slice(11, 16)} UTC: ${numberText(started)} attempts, ${numberText(failed)} failed`,
+    title: `${since.toISOString().slice(11, 16)} UTC: ${numberText(started)} ${started === 1 ? 'attempt' : 'attempts'}, ${numberText(failed)} failed`,
     value: Math.max(started, failed),
     failed,
   }));

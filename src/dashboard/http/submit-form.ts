@@ -9,9 +9,10 @@ import { html, untrustedText, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
 import type { Context, Redirect, View } from '../pages/page.ts';
+import { correctionView } from './correction-view.ts';
 import { errorView, isRejection } from './error-view.ts';
 import { FormSubmission, submissionId } from './form-submission.ts';
-import { BadRequestError, ForbiddenError } from './http-errors.ts';
+import { BadRequestError, ForbiddenError, InvalidFieldError } from './http-errors.ts';
 import { isSameOrigin, readForm } from './request.ts';
 
 const unchanged = 'Nothing was changed.';
@@ -58,6 +59,8 @@ export async function submitForm(
 
     effect = mayBeApplied;
     const result = await action.run(context, form).catch(async (error: unknown) => {
+      if (error instanceof InvalidFieldError) return correctionView(context, error, form);
+
       const isRejected = isRejection(error);
       effect = isRejected ? unchanged : effect;
       await isStored(isRejected ? submission.release() : submission.finish(null), options);
@@ -117,11 +120,15 @@ async function isStored(write: Promise<void>, { logger }: CheckedOptions): Promi
   }
 }
 
-function outcomeOf({ to, code, target, n = 0, left }: ActionResult): Outcome {
+function outcomeOf({ to, code, target, n = 0, left, dependents = 0 }: ActionResult): Outcome {
   const [name, key] = code.split('.') as [ActionName, string];
   const { kind, text, singular = text } = actions[name].notices[key]!;
   const filled = (n === 1 ? singular : text)
     .replace('{n}', numberText(n))
+    .replace(
+      '{dependents}',
+      dependents > 0 ? `, with ${numberText(dependents)} dependent job${dependents === 1 ? '' : 's'}` : '',
+    )
     .replace('{left}', numberText(left?.count ?? 0, left?.isMore));
 
   return { to, kind, target, text: filled };

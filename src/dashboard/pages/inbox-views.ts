@@ -107,7 +107,7 @@ function emptyStateFor(filter: InboxFilter, summary: InboxSummary | null): Html 
 
 function remainingText({ deadLetters: { count, isMore } }: InboxSummary): Content {
   const link = linkTo({ page: 'messages', view: 'groups' });
-  return count > 0 && html`<a href="${link}">${numberText(count, isMore)} ${count === 1 ? 'dead letter remains' : 'dead letters remain'}</a>.`; // prettier-ignore
+  return count > 0 && html`<a href="${link}">${numberText(count, isMore)} ${count === 1 && !isMore ? 'dead letter remains' : 'dead letters remain'}</a>.`; // prettier-ignore
 }
 
 const noneReceived = empty({
