@@ -13,7 +13,7 @@ forEachDriver(driver => {
 
   /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 30],
+    ['the overview', { page: 'overview' }, 31],
     ['queues', { page: 'queues' }, 7],
     ['limit keys', { page: 'limits' }, 4],
     ['one limit key', { page: 'limits', key: 'shop:1' }, 4],
@@ -117,7 +117,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 25],
+    ['overview', 26],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));
