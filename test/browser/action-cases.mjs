@@ -68,7 +68,7 @@ export const cases = {
   'replay-selected-dead-letters': { ...inList(deadLetters, add.deadLetter, tick, preview('Replay selected'), button('Replay 1')), ...onSelected },
   'discard-selected-dead-letters': { ...inList(deadLetters, add.deadLetter, tick, preview('Discard selected'), type('To confirm', '1'), button('Discard 1')), ...onSelected },
 
-  'run-recurring': { ...inList('page=recurring', add.schedule, button('Run now', row)), changes: ['copy', 'row-c'] },
+  'run-recurring': { ...inList('page=recurring', add.schedule, button('Run now', row)), changes: ['copy'] },
   'pause-recurring': inList('page=recurring', add.schedule, button('Pause', row)),
   'resume-recurring': inList('page=recurring', add.pausedSchedule, button('Resume', row)),
 }; // prettier-ignore

@@ -92,15 +92,16 @@ async function resubmitAfterBack({ site, page, steps, expectChange }) {
   };
   let first;
   const before = await expectChange(async () => (first = await submit()));
-  await restore(site, before);
-  const entries = await auditOf(site);
+  const copies = (await rowsOf(site)).filter(row => idOf(row) === 'copy');
+  await restore(site, [...before, ...copies]);
+  const [restored, entries] = [await rowsOf(site), await auditOf(site)];
 
   // A preview that answered a POST can't be fetched again, so the list takes its place.
   await page.goBack();
   const second = await submit();
 
   assert.ok(second.includes(first), `"${second}" repeats "${first}"`);
-  assert.deepEqual(changedIds(before, await rowsOf(site)), []);
+  assert.deepEqual(changedIds(restored, await rowsOf(site)), []);
   assert.deepEqual(await auditOf(site), entries);
 }
 
@@ -186,9 +187,14 @@ async function rowsOf({ orm }) {
 function changedIds(before, after) {
   const [old, current] = [before, after].map(rows => new Set(rows.map(row => JSON.stringify(row))));
   const changed = [...old.symmetricDifference(current)].map(text => JSON.parse(text));
-  const ids = new Set(changed.map(({ table, row }) => row[tables[table]]));
+  const byItem = new Map(changed.map(each => [each.row[tables[each.table]], idOf(each)]));
 
-  return [...ids].map(id => (/^row-\w+(-label)?$/.test(id) ? id : 'copy')).sort();
+  return [...byItem.values()].sort();
+}
+
+function idOf({ table, row }) {
+  const id = row[tables[table]];
+  return /^(in-|of-)?row-\w+(-label)?$/.test(id) ? id : 'copy';
 }
 
 async function restore({ orm }, rows) {

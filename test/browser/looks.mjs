@@ -1,7 +1,10 @@
 /** Stops the browser's clock, so that a page refreshes only in `looksIn()`. */
 export async function stopClock(page) {
+  // The fake clock has no navigation entries, by which the script tells a reload from Back.
+  await page.addInitScript(() => (window.entriesByType = performance.getEntriesByType.bind(performance)));
   await page.clock.install({ time: 0 });
   await page.clock.pauseAt(new Date());
+  await page.addInitScript(() => (performance.getEntriesByType = window.entriesByType));
   await page.addInitScript(recordLooks);
 }
 

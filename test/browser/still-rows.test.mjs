@@ -221,7 +221,8 @@ still('the next page ignores a click at the same place for a second', async ({ s
 
 still(
   'an error page shows the page when the database is back',
-  async ({ site, page, open }) => {
+  async ({ t, site, page, open }) => {
+    t.mock.method(console, 'error', () => {});
     const execute = statement => site.orm.em.fork().execute(statement);
     await add.schedule(site, 'a');
     await execute('alter table durable_recurring_job rename to elsewhere');
@@ -249,7 +250,7 @@ function still(title, use, context) {
         assert.ok((await looksIn(page, 5000)) > 0);
       };
       await stopClock(page);
-      await use({ site, page, open, refresh });
+      await use({ t, site, page, open, refresh });
     };
     await visit(site.address, inPage, context);
   });

@@ -316,13 +316,13 @@
     // The server may have chosen the view, and must not choose another one for an auto-refresh.
     const view = find('[data-view]')[0]?.dataset.view;
     if (view) url.searchParams.set('view', view);
-    history.replaceState(isRevisit ? history.state : null, '', url);
+    history.replaceState(navigationType === 'reload' ? null : history.state, '', url);
     addRefreshLink();
   });
 
   // Repeated requests
 
-  const isRevisit = performance.getEntriesByType('navigation')[0]?.type === 'back_forward';
+  const navigationType = performance.getEntriesByType('navigation')[0]?.type;
 
   // Back and live updates render new request ids. A history entry keeps the first that it has sent, until a reload.
   document.addEventListener('formdata', ({ formData }) => {
@@ -353,7 +353,7 @@
       // The keyboard's clicks have no count.
       if (event.detail === 0) return;
       const click = { x: event.clientX, y: event.clientY, acts: event.target.closest('[method=post] button') !== null };
-      const isEarly = openingClick !== null && !isRevisit && Date.now() - loadedAt < doubleClickMs;
+      const isEarly = openingClick !== null && navigationType === 'navigate' && Date.now() - loadedAt < doubleClickMs;
       const isSecond = isEarly && Math.hypot(click.x - openingClick.x, click.y - openingClick.y) < 12;
       if (isSecond && (click.acts || openingClick.acts)) event.preventDefault();
       else exchangeLastClick(click);
