@@ -40,7 +40,7 @@ export interface Admin {
   /** Lists matching jobs in pages, newest first by default. */
   list(filter?: JobFilter, page?: PageOptions): Promise<JobPage>;
   /** @internal Reads up to 100 jobs with their payloads in one statement. */
-  detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]>;
+  detailsOfAll(keys: readonly JobKey[], maxBytes?: number): Promise<JobDetails[]>;
   /** @internal Lets the dashboard apply each submitted form once. */
   readonly requests: RequestRecords;
   /** Returns the jobs with this id in any scope, newest first. */
@@ -104,7 +104,9 @@ export function adminOf(withStores: WithStores, clock: Clock): Admin {
     list: (filter: JobFilter = {}, page: PageOptions = {}) => {
       return withStores('admin.list()', async ({ jobs }) => listPage(jobs, checkedFilter(filter), page));
     },
-    detailsOfAll: (keys: readonly JobKey[]) => withStores('admin.list()', ({ jobs }) => jobs.detailsOfAll(keys)),
+    detailsOfAll: (keys: readonly JobKey[], maxBytes?: number) => {
+      return withStores('admin.list()', ({ jobs }) => jobs.detailsOfAll(keys, maxBytes));
+    },
     requests: {
       addRequest: (key: string, record: string, expiresAt: Micros) => {
         return withStores('dashboard', ({ idempotency }) => idempotency!.addRequest(key, record, expiresAt));

@@ -5,9 +5,9 @@ import {
   type BoundedCount,
   type BulkAnswer,
   type JobKey,
-  type JobSnapshot,
   type JobState,
 } from '../index.ts';
+import type { ShownJob } from '../admin/operator/shown/shown-to.ts';
 import type { BulkName } from './components/job/bulk-buttons.ts';
 import { BadRequestError, invalidValue } from './http/http-errors.ts';
 import type { Context } from './pages/page.ts';
@@ -67,12 +67,12 @@ export async function planForList(context: Context, name: BulkName, until: Date)
   // No filter of the API hides matches in redacted values, or has all meanings of a search text, so the action must
   // name its jobs individually.
   const { text, subject } = target.filter;
-  const differsFromFilter = context.options.redact === 'none' ? !isLiteral : (text ?? subject) !== undefined;
+  const differsFromFilter = text !== undefined || (subject !== undefined && context.access.redact !== 'none');
   // No timestamp records when a job was requeued or started, so `until` can't exclude jobs that begin to match after
   // the preview. A cancel therefore names its jobs individually, if the confirmation form can hold them (500).
   const listsJobs =
     differsFromFilter ||
-    (name === 'bulk-cancel' && (await context.authorized.count(target.scope, target.filter)).count <= maxSelection);
+    (name === 'bulk-cancel' && (await context.shown.count(target.scope, target.filter)).count <= maxSelection);
   if (!listsJobs) {
     return wholeList;
   }
@@ -169,12 +169,12 @@ export async function countsOf(context: Context, { name, targets }: BulkPlan): P
 }
 
 /**
- * Counts the jobs that the action would change: exactly, or at least up to `maxBatchSize` (1,000). `authorized.count()`
+ * Counts the jobs that the action would change: exactly, or at least up to `maxBatchSize` (1,000). `shown.count()`
  * scans a limited number of rows, so it stops early when few of very many jobs match. The action doesn't stop early,
  * and must never change more jobs than the confirmation page showed, so in that case a dry run counts the jobs.
  */
 async function countOf(context: Context, name: BulkName, target: BulkTarget): Promise<BoundedCount> {
-  const counted = await context.authorized.count(target.scope, target.filter);
+  const counted = await context.shown.count(target.scope, target.filter);
   // The action skips running jobs whose cancellation was already requested, but the count includes them.
   const mayDiffer = target.filter.states?.includes('running') || (counted.isMore && counted.count < maxBatchSize);
   if (!mayDiffer) {
@@ -186,28 +186,28 @@ async function countOf(context: Context, name: BulkName, target: BulkTarget): Pr
 }
 
 /**
- * Returns the targets in the order in which to change them. If selected jobs of several scopes share a limit key, a
- * retry takes them oldest first instead of scope by scope, because the key may be ordered.
+ * Returns the targets in the order in which to change them. If selected jobs of several scopes have limit keys, a
+ * retry takes them oldest first instead of scope by scope, because they may share an ordered key.
  */
 export async function orderedTargets(
-  { authorized }: Context,
+  { shown }: Context,
   { name, targets, selected = [] }: BulkPlan,
 ): Promise<readonly BulkTarget[]> {
   if (name !== 'bulk-retry' || targets.length < 2) {
     return targets;
   }
 
-  const jobs: JobSnapshot[] = [];
+  const jobs: ShownJob[] = [];
   for (const { scope, filter } of targets) {
     let cursor: string | undefined;
     do {
-      const page = await authorized.list(scope, filter, { cursor });
+      const page = await shown.list(scope, filter, { cursor });
       jobs.push(...page.jobs);
       cursor = page.next ?? undefined;
     } while (cursor !== undefined);
   }
-  const scopeOfKey = new Map(jobs.map(({ limitKey, scope }) => [limitKey, scope]));
-  if (jobs.every(({ limitKey, scope }) => limitKey === undefined || scopeOfKey.get(limitKey) === scope)) {
+  const keyed = jobs.filter(({ limitKey }) => limitKey !== undefined);
+  if (new Set(keyed.map(({ scope }) => scope)).size < 2) {
     return targets;
   }
 

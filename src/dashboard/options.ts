@@ -23,13 +23,14 @@ export interface DashboardOptions {
   readonly title?: string;
   /**
    * Returns links for a job's detail page, such as to an order or a trace. URLs must be relative, http or https.
+   * A user without `mayReadPayloads` gets none.
    * @default none
    */
   readonly links?: (job: JobDetails) => readonly DashboardLink[];
   /**
-   * Which values of payloads and results are redacted. `'secrets'` hides values whose key contains a word such as `password`, `token`
-   * or `card`, `'all'` hides them whole, and `'none'` hides nothing. A function replaces `'secrets'`, and is called for
-   * each value with a path such as `/card/number`. The password of a URL is hidden with every setting but `'none'`.
+   * Which values of payloads and results are masked. `'secrets'` masks those whose key contains a word such as `password`,
+   * `token` or `card`, and the passwords of URLs. A function adds to that, and is called for each value with a path such
+   * as `/card/number`. `'all'` takes `mayReadPayloads` and `mayReadMessages` from every user. `'none'` masks nothing.
    *
    * @default 'secrets'
    */

@@ -8,7 +8,9 @@ import {
   type PageName,
   type Permission,
 } from '../../src/dashboard/access/access.ts';
-import { AuthorizedJobs } from '../../src/dashboard/access/authorized-jobs.ts';
+import { changesBy } from '../../src/admin/operator/shown/changes.ts';
+import { ScopeError } from '../../src/admin/operator/shown/reader.ts';
+import { shownTo } from '../../src/admin/operator/shown/shown-to.ts';
 import { pages } from '../../src/dashboard/pages/all-pages.ts';
 import type { DashboardAccess } from '../../src/dashboard/index.ts';
 import { aClaim, aSubmission, useJobs } from '../support/builders.ts';
@@ -181,11 +183,11 @@ test('the page of a job shows no audit entry of a job with the same id in anothe
   expect(text).not.toContain('operator-of-globex');
 });
 
-test('a user limited to some scopes cannot reach unscoped data', () => {
-  const authorized = new AuthorizedJobs(on.jobs, new Access({ actor: 'eve', may: 'act', scopes: ['acme'] }));
+test('a user limited to some scopes cannot reach unscoped data', async () => {
+  const access = new Access({ actor: 'eve', may: 'act', scopes: ['acme'] });
 
-  expect(() => authorized.allScopes()).toThrow('You don’t have permission for this page or action.');
-  expect(() => authorized.list(null, {}, {})).toThrow('You don’t have permission for this page or action.');
+  expect(() => changesBy(access, on.jobs).allScopes()).toThrow(ScopeError);
+  await expect(shownTo(access, on.jobs).list(null, {})).rejects.toThrow(ScopeError);
 });
 
 test('a running job cannot be retried', async () => {

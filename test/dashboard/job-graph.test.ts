@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
-import type { JobEdge, JobSnapshot } from '../../src/index.ts';
+import type { ShownJob } from '../../src/admin/operator/shown/shown-to.ts';
+import type { JobEdge } from '../../src/index.ts';
 import { jobGraph } from '../../src/dashboard/components/job/job-graph.ts';
 
-const aJob = (id: string) => ({ scope: '', id, name: 'step', state: 'queued' }) as JobSnapshot;
+const aJob = (id: string) => ({ scope: '', id, name: 'step', state: 'queued' }) as ShownJob;
 
 function graphOf(id: string, ...links: ReadonlyArray<readonly [parentId: string, childId: string]>) {
   const edges: JobEdge[] = links.map(([parentId, childId]) => ({ parentId, childId }));

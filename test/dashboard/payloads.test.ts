@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { compacted, indented } from '../../src/admin/operator/redaction/json-text.ts';
 import { redacted } from '../../src/admin/operator/redaction/secrets.ts';
-import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
+import { restored } from '../../src/admin/operator/shown/edit-payload.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';

@@ -4,7 +4,7 @@ import type { JobDetails } from '../../src/index.ts';
 import { isSecretKey } from '../../src/admin/operator/redaction/labels.ts';
 import type { RedactOptions } from '../../src/admin/operator/redaction/options.ts';
 import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
-import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
+import { restored } from '../../src/admin/operator/shown/edit-payload.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 
 const job = { id: 'order-1' } as JobDetails;

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { withField } from '../../src/core/job/submission.ts';
 import { shortened } from '../../src/core/basics/text.ts';
 import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
-import { restored } from '../../src/dashboard/actions/restore-secrets.ts';
+import { restored } from '../../src/admin/operator/shown/edit-payload.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { sendMail, useJobs } from '../support/builders.ts';

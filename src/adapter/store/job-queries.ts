@@ -44,6 +44,7 @@ import {
   dependenciesOf,
   jobsWithId,
   readDetails,
+  readPayloads,
   readExecutors,
   toDetails,
   type BriefRow,
@@ -61,6 +62,7 @@ import type { StoreDeps } from './store-deps.ts';
 /** The job store's queries: lookups by key, lists, searches and counts, plus the audit log and statistics. */
 export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
   readonly #session: Session;
+  readonly #byteLength: StoreDeps['dialect']['byteLength'];
   readonly #childrenOf: StoreDeps['dialect']['childrenOf'];
   readonly #searching: Session;
   readonly #bulkSearching: Session;
@@ -75,7 +77,8 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     this.#bulkSearching = bulkSearching;
     this.#audit = new AuditTrail(deps);
     this.#statistics = new StoredStatistics({ ...deps, session: searching });
-    const { search, childrenOf } = deps.dialect;
+    const { search, childrenOf, byteLength } = deps.dialect;
+    this.#byteLength = byteLength;
     this.#childrenOf = childrenOf;
     this.#session = deps.session;
     this.#statements = search;
@@ -141,10 +144,14 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     return (await this.detailsOfAll([key]))[0] ?? null;
   }
 
-  async detailsOfAll(keys: readonly JobKey[]): Promise<JobDetails[]> {
+  async detailsOfAll(keys: readonly JobKey[], maxBytes?: number): Promise<JobDetails[]> {
     const { read, tables } = this.#searching;
     // A union of lookups uses the primary key whatever the statistics say, which a list of keys doesn't.
-    const lookups = keys.map(key => readDetails(tables, hashedKey(key)));
+    const lookups = keys
+      .map(hashedKey)
+      .map(key =>
+        maxBytes === undefined ? readDetails(tables, key) : readPayloads(tables, this.#byteLength, key, maxBytes),
+      );
 
     return keys.length === 0 ? [] : (await read(unionAll(lookups))).map(toDetails);
   }

@@ -73,12 +73,13 @@ export class Access implements Reader {
   }
 
   mayOpen(page: PageName): boolean {
-    return this.#hasScopeAccess(pageRules[page]);
+    return this.#hasScopeAccess(pageRules[page]) && (page !== 'limits' || this.mayReadPayloads);
   }
 
   mayDo(action: ActionName): boolean {
     const { permission, scopeAccess } = actionRules[action];
-    return this.#permissions.includes(permission) && this.#hasScopeAccess(scopeAccess);
+    const mayKnowTarget = !action.endsWith('-key') || this.mayOpen('limits');
+    return this.#permissions.includes(permission) && this.#hasScopeAccess(scopeAccess) && mayKnowTarget;
   }
 
   maySee(scope: string): boolean {

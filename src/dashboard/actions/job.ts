@@ -1,7 +1,9 @@
 import { onlyIfMatching } from '../../core/internal-api/keys.ts';
-import type { Control, JobFilter, JobSnapshot } from '../../index.ts';
+import type { JobChanges } from '../../admin/operator/shown/changes.ts';
+import type { ShownJob } from '../../admin/operator/shown/shown-to.ts';
+import type { JobFilter } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
-import { cancelOrWithdraw, stepsOf } from '../../admin/operator/queries/job.ts';
+import { cancelOrWithdraw } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl } from '../pages/page.ts';
 import { invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
@@ -49,7 +51,7 @@ export const retry = jobAction('retry', {
   act: (jobs, id, form, by) => requeue(jobs, id, form, by).catch(asCompensated),
 });
 
-async function requeue(jobs: Control, id: string, form: URLSearchParams, { actor, onlyIf }: By) {
+async function requeue(jobs: JobChanges, id: string, form: URLSearchParams, { actor, onlyIf }: By) {
   const options = { actor, [onlyIfMatching]: onlyIf, children: form.get('children') !== 'no' };
   const keepsBudget = form.get('budget') === 'rest';
   if (!form.has('redo')) {
@@ -59,30 +61,12 @@ async function requeue(jobs: Control, id: string, form: URLSearchParams, { actor
     return 'redo_needs_attempts';
   }
 
-  const redo = await stepsToRedo(jobs, id, form);
-  return redo === null ? 'changed' : jobs.resurrect(id, { ...options, redo });
-}
-
-/**
- * The names of the steps whose numbers the form sends. Null if the job has changed since the form was rendered, because
- * the numbers may then mean other steps. The job is read last, so that its revision vouches for the steps.
- *
- * @throws BadRequestError
- */
-async function stepsToRedo(jobs: Control, id: string, form: URLSearchParams): Promise<string[] | null> {
-  const steps = await stepsOf(jobs, id);
-  const job = await jobs.get(id);
-  if (job === null || form.get('revision') !== String(job.revision)) {
-    return null;
+  const numbers = [...new Set(form.getAll('redo'))];
+  const answer = await jobs.redo(id, numbers.map(Number), Number(form.get('revision') ?? NaN), options);
+  if (answer === 'no_step') {
+    throw invalidValue('step', numbers.join(', '), 'Select the steps on the job’s page again.');
   }
-
-  return [...new Set(form.getAll('redo'))].map(number => {
-    const step = steps[Number(number) - 1];
-    if (!step?.isStored) {
-      throw invalidValue('step', number, 'Select the steps on the job’s page again.');
-    }
-    return step.name;
-  });
+  return answer;
 }
 
 export const runNow = jobAction('run-now', {
@@ -139,18 +123,19 @@ interface By {
 
 interface JobActionOptions<Code extends string> {
   readonly notices: Readonly<Record<Code, ResultNotice>>;
-  readonly act: (jobs: Control, id: string, form: URLSearchParams, by: By) => Promise<NoInfer<Code> | 'changed'>;
+  readonly act: (jobs: JobChanges, id: string, form: URLSearchParams, by: By) => Promise<NoInfer<Code> | 'changed'>;
 }
 
-/** Creates an action on the job that the page's URL identifies. A form with a `revision` applies only to that one. */
+/** Creates an action on the job that the page's URL identifies. A `revision` or `stoppedAt` limits it to that state. */
 function jobAction<Code extends string>(name: ActionName, { notices, act }: JobActionOptions<Code>): Action {
   return {
     notices: { ...notices, changed: changedNotice },
     run: async (context, form): Promise<ActionResult> => {
       const key = jobKeyFromUrl(context);
       const jobs = context.authorized.in(key.scope);
-      const job = form.has('revision') ? await jobs.get(key.id) : undefined;
-      if (job !== undefined && String(job?.revision) !== form.get('revision')) {
+      const job = form.has('revision') || form.has('stoppedAt') ? await jobs.get(key.id) : undefined;
+      const current = form.has('revision') ? job?.revision : job?.finishedAt?.getTime();
+      if (job !== undefined && String(current) !== (form.get('revision') ?? form.get('stoppedAt'))) {
         return jobResult(key, `${name}.${job === null ? 'not_found' : 'changed'}`);
       }
 
@@ -163,7 +148,7 @@ function jobAction<Code extends string>(name: ActionName, { notices, act }: JobA
 }
 
 /** Matches a finished job until it is requeued, which may happen between the check of its revision and the write. */
-export function sameOutcomeAs({ state, finishedAt }: Pick<JobSnapshot, 'state' | 'finishedAt'>): JobFilter | undefined {
+export function sameOutcomeAs({ state, finishedAt }: Pick<ShownJob, 'state' | 'finishedAt'>): JobFilter | undefined {
   // Add 1 ms, because stored times have microseconds.
   return finishedAt === null ? undefined : { states: [state], finishedBefore: new Date(finishedAt.getTime() + 1) };
 }

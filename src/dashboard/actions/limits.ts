@@ -1,5 +1,5 @@
 import { limitRules, parseConcurrency, parseRate, periodAdvice } from '../../core/input/parse-limit.ts';
-import type { LimitControl } from '../../index.ts';
+import type { SystemChanges } from '../../admin/operator/shown/changes.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
 import { successNotice, type Action } from './action.ts';
@@ -25,7 +25,7 @@ export const clearKey = keyAction(
 );
 
 type Change = (
-  limits: LimitControl,
+  limits: SystemChanges['limits'],
   key: string,
   options: { readonly actor: string },
   form: URLSearchParams,
@@ -61,7 +61,7 @@ function jsonOrNull(text: string): unknown {
   }
 }
 
-function overrideIn(form: URLSearchParams): Parameters<LimitControl['set']>[1] {
+function overrideIn(form: URLSearchParams): Parameters<SystemChanges['limits']['set']>[1] {
   const concurrency = limitIn(form, 'concurrency', parseConcurrency);
   const rate = limitIn(form, 'rate', parseRate);
   if (concurrency === null && rate === null) {

@@ -1,4 +1,4 @@
-import type { QueueControl } from '../../index.ts';
+import type { SystemChanges } from '../../admin/operator/shown/changes.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
 import { successNotice, warningNotice, type Action } from './action.ts';
@@ -48,7 +48,7 @@ export const limitQueue = queueAction(
 );
 
 type Change = (
-  queues: QueueControl,
+  queues: SystemChanges['queues'],
   name: string,
   options: { readonly actor: string },
   form: URLSearchParams,

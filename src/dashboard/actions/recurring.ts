@@ -1,4 +1,5 @@
-import type { JobKey, RecurringControl } from '../../index.ts';
+import type { JobChanges } from '../../admin/operator/shown/changes.ts';
+import type { JobKey } from '../../index.ts';
 import { BadRequestError } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
 import { successNotice, warningNotice, type Action, type ResultNotice, type ActionResult } from './action.ts';
@@ -27,7 +28,7 @@ export const resumeRecurring = recurringAction(
 );
 
 /** Returns the redirect target, or null if the recurring job no longer exists. */
-type Change = (recurring: RecurringControl, key: JobKey, actor: string) => Promise<ActionResult['to'] | null>;
+type Change = (recurring: JobChanges['recurring'], key: JobKey, actor: string) => Promise<ActionResult['to'] | null>;
 
 function recurringAction(name: ActionName, done: ResultNotice, change: Change): Action {
   return {

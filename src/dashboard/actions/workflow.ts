@@ -1,12 +1,10 @@
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { InvalidOptionError, SignalRefusedError, type JobDetails, type TimelineEntry } from '../../index.ts';
+import { InvalidOptionError, SignalRefusedError } from '../../index.ts';
 import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type View } from '../pages/page.ts';
-import { stepsOf } from '../../admin/operator/queries/job.ts';
-import { redacted } from '../../admin/operator/redaction/secrets.ts';
-import { StepRedactor } from '../../admin/operator/redaction/values.ts';
+import type { ShownDetails, ShownStep } from '../../admin/operator/shown/shown-to.ts';
 import { jobResult, successNotice, warningNotice, type Action } from './action.ts';
 
 const notFound = warningNotice('The job no longer exists.');
@@ -28,11 +26,11 @@ export const signal: Action = {
     const { scope, id } = jobKeyFromUrl(context);
     const jobs = context.authorized.in(scope);
     const result = (code: string) => jobResult({ scope, id }, `signal.${code}`);
-    const job = await jobs.get(id, { payload: true });
-    const all = await stepsOf(jobs, id);
-    const step = all[Number(form.get('step')) - 1];
-    if (job === null || step?.kind !== 'signal' || form.get('since') !== String(step.createdAt.getTime())) {
-      return result(job === null ? 'not_found' : 'changed');
+    const { job, steps: all = [] } = (await context.shown.report({ scope, id }, { familyLimit: 1 })) ?? {};
+    const choice = { number: Number(form.get('step')), since: Number(form.get('since')) };
+    const step = all[choice.number - 1];
+    if (job === undefined || step?.kind !== 'signal' || step.createdAt.getTime() !== choice.since) {
+      return result(job === undefined ? 'not_found' : 'changed');
     }
 
     const typed = form.get('value') ?? '';
@@ -50,34 +48,28 @@ export const signal: Action = {
 
     const definition = definitionOf(context.options, job);
     try {
-      const answer = await jobs.sendSignal(id, step.name, { value, definition, actor: context.access.actor });
+      const answer = await jobs.signal(id, choice, { value, definition, actor: context.access.actor });
       return result(answer === 'sent' && definition === undefined ? 'unchecked' : answer);
     } catch (error) {
       if (error instanceof SignalRefusedError) return result(error.answer);
       if (!(error instanceof InvalidOptionError)) throw error;
-      // The message quotes the name, perhaps cut off within a secret, where redaction would miss it.
-      return reject(error.message.replace(/(?<=signal|got) (['"`])(?:\\.|(?!\1)[^\\])*\1…?/, ''));
+      return reject(error.message);
     }
   },
 };
 
 function rejectedSignalView(
   { access, options }: Context,
-  { job, all, step }: { job: JobDetails; all: readonly TimelineEntry[]; step: TimelineEntry },
+  { job, all, step }: { job: ShownDetails; all: readonly ShownStep[]; step: ShownStep },
   rejected: { value: string; error: string; loss?: string },
 ): View {
-  const { redact } = options;
-  const redactor = new StepRedactor(job, redacted(job.repairedPayload ?? job.payload, redact, job), redact);
-
   return {
     title: 'The signal was not sent',
     above: html`<a href="${linkTo({ page: 'job', scope: job.scope, id: job.id })}">Back to job</a>`,
     within: 'jobs',
     refresh: 0,
     status: 422,
-    body: html`<div class="card">
-      ${signalForm(access, definitionOf(options, job), step, { all, redactor }, rejected)}
-    </div>`,
+    body: html`<div class="card">${signalForm(access, definitionOf(options, job), step, { all }, rejected)}</div>`,
   };
 }
 

@@ -1,17 +1,13 @@
+import { isMasked } from '../../admin/operator/shown/shown-to.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 
-/**
- * A limit key, linked to its settings if the user may open them.
- *
- * @param redact a key that this changes gets no link, because the URL would reveal it
- */
-export function limitKey(key: string, access: Access, redact = (text: string) => text): Html {
-  const shown = redact(key);
-  const text = untrustedText(collapsedSpace.test(shown) ? JSON.stringify(shown) : shown);
+/** A limit key, linked to its settings if the user may open them and no part of it is masked. */
+export function limitKey(key: string, access: Access): Html {
+  const text = untrustedText(collapsedSpace.test(key) ? JSON.stringify(key) : key);
 
-  return shown === key && access.mayOpen('limits')
+  return !isMasked(key) && access.mayOpen('limits')
     ? html`<a class="id" href="${linkTo({ page: 'limits', key })}">${text}</a>`
     : html`<span class="id">${text}</span>`;
 }

@@ -1,4 +1,4 @@
-import { auditActions, type AuditAction, type AuditEntry, type AuditFilter } from '../../index.ts';
+import { auditActions, type AuditAction, type AuditFilter } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo, linkWith } from '../links.ts';
@@ -7,23 +7,20 @@ import { empty, table } from '../components/elements.ts';
 import { field } from '../components/form.ts';
 import { limitKey } from '../components/limit-key.ts';
 import { time } from '../components/time.ts';
-import { jobAuditActions } from '../access/authorized-jobs.ts';
-import { createRedactor } from '../../admin/operator/redaction/secrets.ts';
+import { jobAuditActions, type ShownAuditEntry } from '../../admin/operator/shown/shown-to.ts';
 import type { Page } from './page.ts';
 
 export const auditPage: Page = {
   menu: 'Audit log',
   description: 'Operator actions, newest first',
-  show: async ({ query, authorized, access, options }) => {
+  show: async ({ query, shown, access }) => {
     const cursor = query.get('cursor');
-    const { entries, next, searchedTo } = await authorized
-      .allScopes()
-      .admin.audit(filterIn(query), cursor === null ? {} : { cursor });
+    const { entries, next, searchedTo } = await shown.audit(filterIn(query), cursor === null ? {} : { cursor });
 
     return {
       title: 'Audit log',
       body: html`${filterForm(query)}
-        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries, access, createRedactor(options))}</div>
+        <div data-live="entries">${entries.length === 0 ? emptyState : tableOf(entries, access)}</div>
         <nav class="pager row" aria-label="Earlier entries">
           ${searchedTo !== null && html`<span>Searched back to ${time(searchedTo)}</span>`}
           ${next !== null && html`<a class="button" href="${linkWith(query, { cursor: next })}">${searchedTo === null ? 'Next page' : 'Search further'}</a>`}
@@ -61,7 +58,7 @@ function filterForm(query: URLSearchParams): Html {
   </form>`; // prettier-ignore
 }
 
-function tableOf(entries: readonly AuditEntry[], access: Access, redact: (text: string) => string): Html {
+function tableOf(entries: readonly ShownAuditEntry[], access: Access): Html {
   return table({
     caption: 'Audit entries, newest first',
     rows: entries,
@@ -69,7 +66,7 @@ function tableOf(entries: readonly AuditEntry[], access: Access, redact: (text: 
       { label: 'Time', kind: 'small', cell: ({ at }) => time(at) },
       { label: 'Actor', kind: 'main', cell: ({ actor }) => untrustedText(actor) },
       { label: 'Action', kind: 'small', cell: ({ action }) => auditLabels[action] },
-      { label: 'Target', kind: 'wide', cell: entry => targetOf(entry, access, redact) },
+      { label: 'Target', kind: 'wide', cell: entry => targetOf(entry, access) },
       { label: 'Result', kind: 'small', cell: ({ answer }) => answer?.replaceAll('_', ' ') },
     ],
   }); // prettier-ignore
@@ -77,13 +74,8 @@ function tableOf(entries: readonly AuditEntry[], access: Access, redact: (text: 
 
 const keyActions: readonly AuditAction[] = ['limit_key', 'pause_key', 'resume_key'];
 
-function targetOf(
-  { id, scope, target, action, details }: AuditEntry,
-  access: Access,
-  redact: (text: string) => string,
-): Content {
-  const maskStrings = (_: string, value: unknown) => (typeof value === 'string' ? redact(value) : value);
-  const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? redact(value) : JSON.stringify(value, maskStrings)}`); // prettier-ignore
+function targetOf({ id, scope, target, action, details }: ShownAuditEntry, access: Access): Content {
+  const about = Object.entries(details).map(([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`); // prettier-ignore
   const more = about.length > 0 && html`<span class="sub cut">${untrustedText(about.join(', '))}</span>`;
   if (target === null) {
     return html`<a href="${linkTo({ page: 'audit', call: id })}">bulk action</a>${more}`;

@@ -8,7 +8,6 @@ import {
   type BulkTarget,
 } from '../bulk-plan.ts';
 import { html, type Content, type Html } from '../html.ts';
-import { withErrorLines } from '../queries/job-errors.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { linkWith } from '../links.ts';
 import { jobsText, notice, stateBadge, table } from '../components/elements.ts';
@@ -16,6 +15,7 @@ import { bulkLabels } from '../components/job/bulk-buttons.ts';
 import { confirmationForm, previewedAction } from '../components/confirmation.ts';
 import { filterText } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
+import { subjectLink } from '../components/job/subject-link.ts';
 import type { Context, Page, View } from './page.ts';
 
 /** Previews a bulk action before anything is changed. */
@@ -117,14 +117,14 @@ async function sampleTable(context: Context, targets: readonly BulkTarget[]): Pr
   for (const { scope, filter } of targets.slice(0, sampleSize)) {
     // A group's jobs are close together by finish time, and may be far back by creation time.
     const order = filter.group === undefined ? undefined : 'ended';
-    pages.push(await context.authorized.list(scope, filter, { limit: sampleSize, order }));
+    pages.push(await context.shown.list(scope, filter, { limit: sampleSize, order }));
   }
 
   return table({
     caption: 'Sample of the affected jobs',
-    rows: await withErrorLines(context, pages.flatMap(({ jobs }) => jobs).slice(0, sampleSize)),
+    rows: pages.flatMap(({ jobs }) => jobs).slice(0, sampleSize),
     columns: [
-      { label: 'Sample jobs', kind: 'main', cell: job => jobName(job) },
+      { label: 'Sample jobs', kind: 'main', cell: job => [jobName(job), subjectLink(job)] },
       { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
       { label: 'Details', kind: 'wide', cell: job => jobSummary(job, context) },
     ],
@@ -150,7 +150,7 @@ function confirmation(
 }
 
 function searchFurtherLink({ query }: Context, until: Date, next: string): Html {
-  const href = linkWith(query, { until: until.toISOString(), further: next, told: null, n: null });
+  const href = linkWith(query, { until: until.toISOString(), further: next, told: null });
   return html`<a class="button" href="${href}">Search further</a>`;
 }
 
@@ -162,8 +162,6 @@ function backLink({ query }: Context): Html {
     until: null,
     further: null,
     told: null,
-    n: null,
-    left: null,
   });
   return html`<a class="button quiet" href="${href}">Back to jobs</a>`;
 }

@@ -1,4 +1,3 @@
-import type { JobDetails } from '../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type Page, type View } from './page.ts';
 import { compacted, indentedWithin } from '../../admin/operator/redaction/json-text.ts';
@@ -8,7 +7,7 @@ import { notice } from '../components/elements.ts';
 import { age } from '../components/time.ts';
 import { maxFormBytes } from '../http/request.ts';
 import { ForbiddenError, NotFoundError } from '../http/http-errors.ts';
-import { redacted } from '../../admin/operator/redaction/secrets.ts';
+import { isMasked, type ShownDetails } from '../../admin/operator/shown/shown-to.ts';
 
 /** The form that edits a job's payload, queue and priority. */
 export const editPage: Page = {
@@ -17,8 +16,7 @@ export const editPage: Page = {
     if (!context.access.mayDo('repair')) {
       throw new ForbiddenError();
     }
-    const { scope, id } = jobKeyFromUrl(context);
-    const job = await context.authorized.in(scope).get(id, { payload: true });
+    const job = await context.shown.get(jobKeyFromUrl(context));
     if (job === null) {
       throw new NotFoundError();
     }
@@ -39,7 +37,7 @@ interface RejectedForm {
 }
 
 /** @param rejected a submitted form that wasn't saved, to show again with the user's input and the error */
-export function editView(context: Context, job: JobDetails, rejected?: RejectedForm): View {
+export function editView(context: Context, job: ShownDetails, rejected?: RejectedForm): View {
   const { scope, id } = job;
   const fieldValue = (name: string, stored: string | number) => rejected?.form.get(name) ?? String(stored);
 
@@ -70,13 +68,13 @@ export function editView(context: Context, job: JobDetails, rejected?: RejectedF
   };
 }
 
-function rejectionText({ state }: JobDetails, { fieldError }: RejectedForm): string {
+function rejectionText({ state }: ShownDetails, { fieldError }: RejectedForm): string {
   return fieldError === undefined
     ? `Nothing was saved: the job has changed since you opened this form, and is now ${state}. Save again to apply your changes anyway.`
     : `Nothing was saved: the ${fieldError.field} is invalid.`;
 }
 
-function outcomeText({ finishedAt, nextRunAt }: JobDetails, now: Date): Content {
+function outcomeText({ finishedAt, nextRunAt }: ShownDetails, now: Date): Content {
   if (finishedAt !== null) {
     return 'The job will be retried with new attempts.';
   }
@@ -92,7 +90,13 @@ function invalidAttributes(name: FieldError['field'], rejected?: RejectedForm): 
   return rejected?.fieldError?.field === name && html`aria-invalid="true" autofocus`;
 }
 
-function payloadField({ options, query }: Context, job: JobDetails, rejected?: RejectedForm): Html {
+function payloadField({ access, options, query }: Context, job: ShownDetails, rejected?: RejectedForm): Html {
+  if (!access.mayReadPayloads) {
+    return notice({
+      kind: 'plain',
+      text: html`Editing the payload requires the permission <code>mayReadPayloads</code>.`,
+    });
+  }
   if (definitionOf(options, job) === undefined) {
     const text = html`${errorAt('payload', rejected)} To edit the payload, add the definition of
       <code>${untrustedText(job.name)}</code> (version ${untrustedText(job.version)}) to the
@@ -100,7 +104,7 @@ function payloadField({ options, query }: Context, job: JobDetails, rejected?: R
     return notice({ kind: 'plain', text });
   }
 
-  const { text, hidden } = redacted(job.repairedPayload ?? job.payload, options.redact, job);
+  const text = job.repairedPayload ?? job.payload;
   const value = rejected?.form.get('payload') ?? editable(text);
   if (formBytesOf(value) > defaultBodyLimitBytes && query.get('payload') !== 'edit' && !rejected?.form.has('payload')) {
     return largePayloadNotice(job);
@@ -111,7 +115,7 @@ function payloadField({ options, query }: Context, job: JobDetails, rejected?: R
   return field({
     label: 'Payload',
     error: errorAt('payload', rejected),
-    hint: hidden.size > 0 && 'Leave a ‹hidden› placeholder in place to keep the stored value, or replace it with a new value.',
+    hint: isMasked(text) && 'Leave a ‹hidden› placeholder in place to keep the stored value, or replace it with a new value.',
     // Browsers drop the first newline in a `<textarea>`.
     input: html`<textarea name="payload" rows="${rows}" spellcheck="false" required ${invalidAttributes('payload', rejected)}>${'\n'}${value}</textarea>`,
   }); // prettier-ignore
@@ -139,7 +143,7 @@ const defaultBodyLimitBytes = 100_000 - otherFieldsBytes;
  * Shown instead of the payload field for a payload above `defaultBodyLimitBytes`, so that the queue and priority can be
  * saved whatever the body parser's limit.
  */
-function largePayloadNotice({ scope, id }: JobDetails): Html {
+function largePayloadNotice({ scope, id }: ShownDetails): Html {
   const text = html`The payload is large, so this form leaves it unchanged.
     <a href="${linkTo({ page: 'edit', scope, id, payload: 'edit' })}">Edit the payload too</a>: the application’s body
     parser must then accept more than 100 kB, the default limit of Express.`;

@@ -1,5 +1,4 @@
 import type { ExecutorSnapshot, UnknownJobs } from '../../index.ts';
-import { activeExecutors } from '../../core/internal-api/keys.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { badge, empty, jobsText, table } from '../components/elements.ts';
@@ -8,11 +7,9 @@ import { age } from '../components/time.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import type { Page } from './page.ts';
 
-const read = sharedQuery(async ({ admin }) => {
-  const executors = await admin.executors();
-  const unknown: (read: object) => Promise<UnknownJobs[]> = admin.unknown.bind(admin);
-
-  return { executors, unserved: await unknown({ [activeExecutors]: executors }) };
+const read = sharedQuery(async ({ shown }) => {
+  const executors = await shown.executors();
+  return { executors, unserved: await shown.unserved(executors) };
 });
 
 export const executorsPage: Page = {

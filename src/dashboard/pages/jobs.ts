@@ -1,5 +1,5 @@
 import { findByTypedId } from '../../core/input/search.ts';
-import type { JobPage, JobSnapshot, StateCounts } from '../../index.ts';
+import type { StateCounts } from '../../index.ts';
 import { encodeJobKey } from '../bulk-plan.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import {
@@ -17,12 +17,11 @@ import { selectionButtons, wholeListLinks } from '../components/job/bulk-buttons
 import { filterForm } from '../components/job/job-filter.ts';
 import { jobName, jobSummary } from '../components/job/job-summary.ts';
 import { messageResults } from '../components/message-results.ts';
-import { hasReceivedMessages, keySearchNote } from '../../admin/operator/queries/messages.ts';
+import { keySearchNote } from '../../admin/operator/queries/messages.ts';
 import { scopeTabs, stateTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
 import { duration } from '../../admin/operator/format.ts';
 import { subjectLink } from '../components/job/subject-link.ts';
-import { withErrorLines } from '../queries/job-errors.ts';
 import { withRowFacts, type RowFacts } from '../queries/job-rows.ts';
 import { findJobs, type FoundJob, type FoundPage } from '../search/find-jobs.ts';
 import type { Excerpt } from '../search/excerpts.ts';
@@ -40,8 +39,8 @@ export const jobsPage: Page = {
 };
 
 /** Handles the search box: an id that identifies one job opens it, and anything else becomes a text search. */
-async function searchRedirect({ authorized, query }: Context, text: string): Promise<Redirect> {
-  const [job, ...others] = await findByTypedId(text, id => authorized.find(id));
+async function searchRedirect({ shown, query }: Context, text: string): Promise<Redirect> {
+  const [job, ...others] = await findByTypedId(text, id => shown.find(id));
 
   return job !== undefined && others.length === 0
     ? { to: { page: 'job', scope: job.scope, id: job.id } }
@@ -52,7 +51,7 @@ async function listView(context: Context): Promise<View> {
   const { query } = context;
   const list = jobListOf(context);
   const page = await pageOf(context, list);
-  const jobs = await withRowFacts(context, await withErrorLines(context, page?.jobs ?? []));
+  const jobs = await withRowFacts(context, page?.jobs ?? []);
   const counts = page && (await countsOf(context, list));
   const messages = await messagesOf(context, list);
   const tools = page && [
@@ -61,10 +60,7 @@ async function listView(context: Context): Promise<View> {
     !page.hasTimedOut && wholeListLinks(context, list),
   ];
   const explainsKeys =
-    messages !== null &&
-    !messages.tables &&
-    jobs.length === 0 &&
-    (await hasReceivedMessages(context.authorized.allScopes()));
+    messages !== null && !messages.tables && jobs.length === 0 && (await context.shown.messages().hasReceived());
   const title = messages?.tables ? 'Messages and jobs' : 'Jobs';
   const filters = html`${
     messages?.tables &&
@@ -88,7 +84,7 @@ async function listView(context: Context): Promise<View> {
     body: html`
       ${filters} ${page.hasTimedOut && notice(incompleteNotice)}
       <p class="news" data-live="news">${!query.has('cursor') && newJobsLink(context, jobs)}</p>
-      ${jobs.length === 0 ? emptyState(query, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
+      ${jobs.length === 0 ? emptyState(context, page) : selectionButtons(context, list, tableOf(context, list, jobs))}
       ${explainsKeys && html`<p class="pager quiet">${keySearchNote}</p>`}
       ${jobs.length === 0 && searchSuggestions(query)} ${pager(query, list, page, jobs.length)}
       ${!messages?.tables && messages?.reach}
@@ -160,10 +156,10 @@ const uncountedFields: readonly ListField[] = [
 ];
 
 /** The counts for the tabs. Null if they wouldn't be those of the list, or if the query timed out. */
-async function countsOf({ query, authorized, now }: Context, { scope, filter }: JobList): Promise<StateCounts | null> {
+async function countsOf({ query, shown, now }: Context, { scope, filter }: JobList): Promise<StateCounts | null> {
   return uncountedFields.some(field => query.get(field)?.trim())
     ? null
-    : nullIfTooSlow(authorized.countByState(scope, filter, now));
+    : nullIfTooSlow(shown.countByState(scope, filter, now));
 }
 
 type Row = FoundJob & RowFacts;
@@ -171,14 +167,14 @@ type Row = FoundJob & RowFacts;
 function tableOf(context: Context, { view, scope }: JobList, jobs: readonly Row[]): Html {
   const { now } = context;
   const timeColumn = {
-    created: { label: 'Created', at: (job: JobSnapshot) => job.createdAt },
-    ended: { label: 'Finished', at: (job: JobSnapshot) => job.finishedAt ?? job.createdAt },
-    due: { label: 'Due', at: (job: JobSnapshot) => job.nextRunAt },
+    created: { label: 'Created', at: (job: FoundJob) => job.createdAt },
+    ended: { label: 'Finished', at: (job: FoundJob) => job.finishedAt ?? job.createdAt },
+    due: { label: 'Due', at: (job: FoundJob) => job.nextRunAt },
   }[view.order];
   const hasRun = view.states?.some(state => ['running', 'succeeded', 'failed'].includes(state)) ?? true;
   const columns: ReadonlyArray<Column<Row>> = [
     { label: 'Select', kind: 'pick', cell: checkbox },
-    { label: 'Job', kind: 'main', cell: job => [jobName(job, scope), subjectLink(job, job.shownSubject)] },
+    { label: 'Job', kind: 'main', cell: job => [jobName(job, scope), subjectLink(job)] },
     { label: 'State', kind: 'small', cell: ({ state }) => stateBadge(state) },
     {
       label: 'Attempts',
@@ -215,7 +211,7 @@ function excerptOf({ label, before, found, after }: Excerpt): Html {
 }
 
 /** How long the last attempt took, or the current one has been running. */
-function runTimeOf(job: JobSnapshot, now: Date): Content {
+function runTimeOf(job: FoundJob, now: Date): Content {
   const { state, startedAt, finishedAt, changedBy, failureCount, attemptCount } = job;
   // A job that is cancelled, interrupted or marked as succeeded can finish long after its handler stopped.
   const mayBeMarked = changedBy !== null || failureCount >= attemptCount;
@@ -224,7 +220,7 @@ function runTimeOf(job: JobSnapshot, now: Date): Content {
   return startedAt && end && duration(Math.max(0, end.getTime() - startedAt.getTime()));
 }
 
-function checkbox(job: JobSnapshot): Content {
+function checkbox(job: FoundJob): Content {
   return html`<input type="checkbox" name="job" value="${encodeJobKey(job)}" aria-label="Select ${job.id}" />`;
 }
 
@@ -232,7 +228,7 @@ function checkbox(job: JobSnapshot): Content {
  * A refresh link with the number of jobs created or finished since the page was opened.
  * Inserting their rows instead would shift the rows that the user is reading.
  */
-function newJobsLink({ query }: Context, jobs: readonly JobSnapshot[]): Content {
+function newJobsLink({ query }: Context, jobs: readonly FoundJob[]): Content {
   const since = new Date(openedAtIn(query) ?? '');
   const count = jobs.filter(({ createdAt, finishedAt }) => (finishedAt ?? createdAt) > since).length;
   if (count === 0) {
@@ -245,7 +241,7 @@ function newJobsLink({ query }: Context, jobs: readonly JobSnapshot[]): Content 
   >`;
 }
 
-function pager(query: URLSearchParams, { view }: JobList, { next, searchedTo }: JobPage, count: number): Html {
+function pager(query: URLSearchParams, { view }: JobList, { next, searchedTo }: FoundPage, count: number): Html {
   const verb = { created: 'were created', ended: 'finished', due: 'are due' }[view.order];
   const nextHref = next !== null && linkWith(query, { ...firstPageParams, cursor: next });
 
@@ -256,9 +252,12 @@ function pager(query: URLSearchParams, { view }: JobList, { next, searchedTo }: 
   </nav>`;
 }
 
-function emptyState(query: URLSearchParams, { searchedTo, next }: JobPage): Html {
+function emptyState({ query, access }: Context, { searchedTo, next }: FoundPage): Html {
   if (query.get('text')?.trim()) {
-    return empty({ title: next === null ? 'No matching jobs' : 'No matches so far', text: searchHelp });
+    return empty({
+      title: next === null ? 'No matching jobs' : 'No matches so far',
+      text: access.mayReadPayloads ? searchHelp : restrictedHelp,
+    });
   }
   if (searchedTo !== null) {
     return html``;
@@ -285,6 +284,9 @@ const searchHelp = html`Search for a subject (<code>order:42</code>), for a fiel
   >
   or <code>"customerId": 42</code>), or for any part of an ID, an error, a payload or metadata. Results, logs and masked
   payload values aren’t searched.`;
+
+const restrictedHelp = html`Search for any part of an ID, or for the whole name of a definition. Other texts require the
+  permission <code>mayReadPayloads</code>.`;
 
 /** Suggests other searches when nothing matched: `77` for `Order #77`, or a definition name without its version. */
 function searchSuggestions(query: URLSearchParams): Content {

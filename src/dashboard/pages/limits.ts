@@ -39,9 +39,7 @@ function lookupForm(key: string): Html {
 
 async function listOf(context: Context): Promise<Html> {
   const after = context.query.get('after') ?? '';
-  const found = await context.authorized
-    .allScopes()
-    .limits.list({ limit: pageSize + 1, backlog: true, ...(after !== '' && { after }) });
+  const found = await context.shown.limitKeys({ limit: pageSize + 1, backlog: true, ...(after !== '' && { after }) });
   if (found.length === 0) {
     return after === '' ? emptyState : pastLastPage;
   }
@@ -54,7 +52,7 @@ async function listOf(context: Context): Promise<Html> {
 /** Spaces around a pasted key are usually a mistake, but they can be part of it, so both keys are shown. */
 async function lookUp(context: Context, key: string): Promise<Html> {
   const keys = [...new Set([key, key.trim() || key])];
-  return tableOf(context, await context.authorized.allScopes().limits.list({ keys, backlog: true }));
+  return tableOf(context, await context.shown.limitKeys({ keys, backlog: true }));
 }
 
 function tableOf({ access, now }: Context, rows: readonly LimitKeyStatus[]): Html {

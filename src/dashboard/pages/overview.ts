@@ -17,16 +17,15 @@ import { heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import type { ShownGroups } from '../../admin/operator/queries/incident.ts';
 import { sharedQuery } from '../queries/shared-query.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
-import { queueRows, runningIn, statisticsIn, type QueueRow } from '../queries/queues.ts';
-import { stateCountsIn } from '../../admin/operator/queries/state-counts.ts';
-import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
+import { queueRows, statisticsIn, type QueueRow } from '../queries/queues.ts';
 import type { ShownGroup, ShownOverview } from '../../admin/operator/shown/shown-to.ts';
 import type { Context, Page } from './page.ts';
 
 /** The overview reports the failures of the last day. */
 const dayMs = 86_400_000;
 
-const read = async (jobs: DashboardJobs, { shown, options, now }: Context) => {
+const read = sharedQuery(async context => {
+  const { shown, options, now } = context;
   const { maxLag } = options;
   const overview = await shown.overview(maxLag === undefined ? {} : { maxLag }, {
     now,
@@ -36,30 +35,25 @@ const read = async (jobs: DashboardJobs, { shown, options, now }: Context) => {
     return { overview, rows: null, counts: null, inbox: null, statistics: null };
   }
 
-  const rows = queueRows(overview.lanes, { ...overview, running: await runningIn(jobs) });
-  const counts = await nullIfTooSlow(stateCountsIn(jobs.admin, {}, now));
+  const rows = queueRows(overview.lanes, { ...overview, running: await shown.running() });
+  const counts = await nullIfTooSlow(shown.countByState(null, {}, now));
   const inbox = await shown.messages().countInbox();
-  return { overview, rows, counts, inbox, statistics: await statisticsIn(jobs, now) };
-};
-const [readAll, readRestricted] = [sharedQuery(read), sharedQuery(read)];
+  return { overview, rows, counts, inbox, statistics: await statisticsIn(context) };
+});
 
-const recentGroups = (_: unknown, { shown, now }: Context) => {
+const recentGroups = sharedQuery(({ shown, now }) => {
   const recent = { since: new Date(Math.max(now.getTime() - dayMs, 0)) };
   return nullIfTooSlow(shown.messages().groups(recent, { limit: maxGroupsShown }));
-};
-/** Only users with the same permission may share the groups. */
-const [groupsByText, groupsByKind] = [sharedQuery(recentGroups), sharedQuery(recentGroups)];
+});
 
 /** The start page: current problems, throughput and queues. Its heading is the number of problems. */
 export const overviewPage: Page = {
   menu: 'Overview',
   description: 'Overview',
   show: async context => {
-    const { overview, rows, counts, inbox, statistics } = await (
-      context.shown.reader.mayReadPayloads ? readAll : readRestricted
-    )(context);
+    const { overview, rows, counts, inbox, statistics } = await read(context);
     const letters = overview.problems.some(({ code }) => code === 'messages_dead_lettered')
-      ? await (context.shown.reader.mayReadMessages ? groupsByText : groupsByKind)(context)
+      ? await recentGroups(context)
       : null;
     const alerts = [
       ...alertsFor(context, overview, letters),
@@ -79,7 +73,8 @@ export const overviewPage: Page = {
           ${
             rows !== null &&
             html`<h2 class="over">Queues</h2>
-              ${queuesOf(context, rows)} ${overview.limitKeys && limitKeysOf(overview.limitKeys)}`
+              ${queuesOf(context, rows)}
+              ${overview.limitKeys && context.access.mayOpen('limits') && limitKeysOf(overview.limitKeys)}`
           }
         </section>
       </div>`,

@@ -1,11 +1,11 @@
 import { conversionFor } from '../../core/internal-api/conversions.ts';
-import type { AnyDefinition, JobKey, JobSnapshot } from '../../index.ts';
-import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
+import type { AnyDefinition, JobKey } from '../../index.ts';
+import type { Changes } from '../../admin/operator/shown/changes.ts';
+import type { ShownJob, ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import type { Access } from '../access/access.ts';
 import type { Content, Html } from '../html.ts';
 import type { Query } from '../links.ts';
 import type { CheckedOptions } from '../options.ts';
-import type { AuthorizedJobs } from '../access/authorized-jobs.ts';
 
 /** The request context of a page or an action. */
 export interface Context {
@@ -15,9 +15,10 @@ export interface Context {
   readonly access: Access;
   /** Everything that the user may read. */
   readonly shown: ShownJobs;
-  /** The jobs API, restricted to the scopes (such as tenants) that the user may see. */
-  readonly authorized: AuthorizedJobs;
-  readonly options: CheckedOptions;
+  /** The calls that change something, within the scopes (such as tenants) that the user may see. */
+  readonly authorized: Changes;
+  /** `jobs` only identifies the application's instance, by which pages share their caches. */
+  readonly options: Omit<CheckedOptions, 'jobs'> & { readonly jobs: object };
   /** The current time, read once per request so that all relative times on the page agree. */
   readonly now: Date;
   /** When the request arrived, as `performance.now()`. */
@@ -69,7 +70,7 @@ export function jobKeyFromUrl({ query }: Pick<Context, 'query'>): JobKey {
   return { scope: query.get('scope') ?? '', id: query.get('id') ?? '' };
 }
 
-export function definitionOf({ definitions }: Context['options'], job: JobSnapshot): AnyDefinition | undefined {
+export function definitionOf({ definitions }: Context['options'], job: ShownJob): AnyDefinition | undefined {
   const exact = definitions.find(({ name, version }) => name === job.name && version === job.version);
   return exact ?? definitions.find(definition => conversionFor(definition, job));
 }

@@ -11,12 +11,12 @@ import type { Context, Page } from './page.ts';
  * Reads the table's rows. They include idle queues that an executor (worker) lists or that ran jobs in the last three
  * hours, so that an operator can pause one before it gets jobs.
  */
-const read = sharedQuery(async (jobs, { now }) => {
-  const loads = await queueLoads(jobs);
+const read = sharedQuery(async context => {
+  const loads = await queueLoads(context.shown);
   const served = loads.executors.flatMap(({ queues }) => queues ?? []);
-  const ran = (await statisticsIn(jobs, now))?.definitions.flatMap(({ queue }) => queue ?? []) ?? [];
+  const ran = (await statisticsIn(context))?.definitions.flatMap(({ queue }) => queue ?? []) ?? [];
 
-  return queueRows(await lanesIn(jobs, now), loads, [...served, ...ran]);
+  return queueRows(await lanesIn(context), loads, [...served, ...ran]);
 });
 
 const pageSize = 200;

@@ -30,15 +30,15 @@ interface Listed {
   readonly next: string | null;
 }
 
-async function recurringIn({ access, authorized, query }: Context): Promise<Listed> {
+async function recurringIn({ access, shown, query }: Context): Promise<Listed> {
   if (access.scopes === 'all') {
     const cursor = query.get('cursor');
-    return authorized.allScopes().admin.recurring({ occurrences, ...(cursor !== null && { cursor }) });
+    return shown.recurring(null, { occurrences, ...(cursor !== null && { cursor }) });
   }
 
   const recurring = [];
   for (const scope of access.scopes) {
-    recurring.push(...(await authorized.in(scope).recurring.list({ occurrences })));
+    recurring.push(...(await shown.recurring(scope, { occurrences })).recurring);
   }
   return { recurring, next: null };
 }
@@ -46,14 +46,14 @@ async function recurringIn({ access, authorized, query }: Context): Promise<List
 /** The declared schedules that no active executor fires. Only users with access to all scopes may read executors. */
 async function undeclaredAmong(
   recurring: readonly RecurringSnapshot[],
-  { access, authorized }: Context,
+  { access, shown }: Context,
 ): Promise<RecurringSnapshot[]> {
   const declared = recurring.filter(({ isDeclared, isPaused }) => isDeclared && !isPaused);
   if (declared.length === 0 || access.scopes !== 'all') {
     return [];
   }
 
-  const executors = await authorized.allScopes().admin.executors();
+  const executors = await shown.executors();
   return declared.filter(({ id }) => !executors.some(({ schedules }) => schedules?.includes(id)));
 }
 

@@ -1,5 +1,6 @@
 import { parseIsoTimestamp } from '../../core/input/parse-time.ts';
 import { failureReasons, type JobFilter, type JobKey, type JobOrder, type JobState } from '../../index.ts';
+import { allowedFilter } from '../../admin/operator/shown/shown-to.ts';
 import type { Query } from '../links.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import type { Context } from '../pages/page.ts';
@@ -75,7 +76,7 @@ export const listFields = [
 export type ListField = (typeof listFields)[number];
 
 /** The query parameters that a link to the first page of a list removes. */
-export const firstPageParams = { cursor: null, since: null, told: null, n: null, left: null } as const;
+export const firstPageParams = { cursor: null, since: null, told: null } as const;
 
 /** The time ranges that the `within` parameter accepts. */
 export const periods: Readonly<Record<string, { readonly label: string; readonly ms: number }>> = {
@@ -95,7 +96,7 @@ export interface JobList {
 }
 
 /** @throws BadRequestError for an invalid filter, because ignoring it would make a bulk action change more jobs */
-export function jobListOf({ query, access, options, now }: Omit<Context, 'authorized'>): JobList {
+export function jobListOf({ query, access, now }: Context): JobList {
   const param = (field: ListField) => query.get(field)?.trim() || undefined;
   const name = oneOf('view', Object.keys(jobViews) as JobViewName[], param('view') ?? 'all');
   const view: JobView = jobViews[name];
@@ -112,7 +113,7 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
     name,
     view,
     scope: scopeIn({ query, access }),
-    filter: {
+    filter: allowedFilter(access, {
       ...(view.states !== undefined && { states: view.states }),
       ...(view.later !== undefined && { dueAfter: now, ...view.later }),
       ...(queue !== undefined && { queues: [queue] }),
@@ -120,12 +121,12 @@ export function jobListOf({ query, access, options, now }: Omit<Context, 'author
       ...(reason !== undefined && { reasons: [oneOf('reason', failureReasons, reason)] }),
       ...(recurringId !== undefined && { recurringId }),
       ...(batchOf !== undefined && { batchOf }),
-      ...(text !== undefined && { text, textIn: searchFields(text, options) }),
+      ...(text !== undefined && { text, textIn: searchFields(text) }),
       ...(group !== undefined && { group }),
       ...subjectFilter(query),
       ...metadataFilter(param('label')),
       ...periodFilter(view.order, { query, now }),
-    },
+    }),
   };
 }
 
@@ -160,10 +161,8 @@ export function cancelMembersQuery(owner: JobKey): Query {
  * The job fields that a text search covers. A search for a number skips the jobs' errors: stack traces are full of
  * numbers, and 77 likely means an order id.
  */
-function searchFields(text: string, { redact }: Context['options']): NonNullable<JobFilter['textIn']> {
-  const isExcluded = (field: string) =>
-    (field === 'error' && /^\d+$/.test(text)) || (field === 'payload' && redact === 'all');
-  return (['id', 'uniqueKey', 'metadata', 'error', 'payload'] as const).filter(field => !isExcluded(field));
+function searchFields(text: string): NonNullable<JobFilter['textIn']> {
+  return ['id', 'uniqueKey', 'metadata', ...(/^\d+$/.test(text) ? [] : (['error'] as const)), 'payload'];
 }
 
 export function subjectFilter(query: URLSearchParams): Pick<ListFilter, 'subject'> {

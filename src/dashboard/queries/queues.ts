@@ -1,5 +1,5 @@
 import type { ExecutorSnapshot, JobCount, Lane, QueueSettings, Statistics } from '../../index.ts';
-import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
+import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { cachedQuery } from './shared-query.ts';
 
 /** A row of the queue table: job counts, and what may delay the jobs (a pause, a limit or a missing handler). */
@@ -31,20 +31,12 @@ interface QueueLoads {
  * new job shows immediately.
  */
 export const lanesIn = cachedQuery(
-  ({ admin }) => admin.lanes(),
+  shown => shown.lanes(),
   lanes => (lanes.reduce((sum, { due, scheduled }) => sum + due + scheduled, 0) >= 1000 ? 2000 : 0),
 );
 
-export async function queueLoads(jobs: DashboardJobs): Promise<QueueLoads> {
-  return {
-    running: await runningIn(jobs),
-    settings: await jobs.queues.list(),
-    executors: await jobs.admin.executors(),
-  };
-}
-
-export async function runningIn({ admin }: DashboardJobs): Promise<readonly JobCount[]> {
-  return (await admin.counts({ states: ['running'] })).details;
+export async function queueLoads(shown: ShownJobs): Promise<QueueLoads> {
+  return { running: await shown.running(), settings: await shown.queues(), executors: await shown.executors() };
 }
 
 /**
@@ -113,7 +105,7 @@ function unservedLanes(lanes: readonly Lane[], executors: readonly ExecutorSnaps
  */
 export const statisticsIn = cachedQuery(read, statistics => (statistics === null ? 0 : 30_000));
 
-async function read({ admin }: DashboardJobs): Promise<Statistics | null> {
-  const statistics = await admin.statistics();
+async function read(shown: ShownJobs): Promise<Statistics | null> {
+  const statistics = await shown.statistics();
   return statistics.total.started === 0 ? null : statistics;
 }

@@ -1,4 +1,4 @@
-import type { DashboardJobs } from '../../admin/operator/dashboard-jobs.ts';
+import { ForbiddenError } from '../http/http-errors.ts';
 import { openedAtIn } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 
@@ -12,28 +12,38 @@ interface CacheEntry<T> {
 const ttlMs = 4000;
 
 /**
- * Shares a query among all users who may see all scopes (such as tenants). A page that the user opens only reuses a
+ * Shares a query among the users of all scopes who may read the same. A page that the user opens only reuses a
  * query that finished after its request arrived. Auto-refreshes share a result for four seconds, so ten open pages cost
  * as much as one.
  */
-export function sharedQuery<T>(
-  read: (jobs: DashboardJobs, context: Context) => Promise<T>,
-): (context: Context) => Promise<T> {
-  const cache = new WeakMap<DashboardJobs, CacheEntry<T>>();
+export function sharedQuery<T>(read: (context: Context) => Promise<T>): (context: Context) => Promise<T> {
+  const caches = new WeakMap<Context['options'], Map<string, CacheEntry<T>>>();
 
   return context => {
-    const { authorized, now } = context;
-    const jobs = authorized.allScopes();
-    const last = cache.get(jobs);
+    const { access, options, now } = context;
+    if (access.scopes !== 'all') {
+      throw new ForbiddenError();
+    }
+
+    const cache = caches.get(options) ?? new Map<string, CacheEntry<T>>();
+    caches.set(options, cache);
+    // A `redact` function may depend on the current user.
+    const key = JSON.stringify([
+      access.mayReadPayloads,
+      access.mayReadMessages,
+      typeof access.redact === 'function' && access.actor,
+    ]);
+    const last = cache.get(key);
     if (last !== undefined && isFreshFor(context, last)) {
       return last.result;
     }
 
-    const next = { at: now.getTime(), result: read(jobs, context), endedAt: Infinity };
-    cache.set(jobs, next);
+    cache.forEach(({ at }, other) => now.getTime() - at >= ttlMs && cache.delete(other));
+    const next = { at: now.getTime(), result: read(context), endedAt: Infinity };
+    cache.set(key, next);
     next.result.then(
       () => (next.endedAt = performance.now()),
-      () => cache.delete(jobs),
+      () => cache.delete(key),
     );
     return next.result;
   };
@@ -49,22 +59,22 @@ function isFreshFor({ query, now, receivedAt }: Context, { at, endedAt }: CacheE
 
 /**
  * Caches a query's result for `ttlMsOf(result)` ms. Every request in that time gets the cached result, whether it is an
- * auto-refresh or the user opening a page.
+ * auto-refresh or the user opening a page. So the result must be the same for every user.
  */
 export function cachedQuery<T>(
-  read: (jobs: DashboardJobs) => Promise<T>,
+  read: (shown: Context['shown']) => Promise<T>,
   ttlMsOf: (result: T) => number,
-): (jobs: DashboardJobs, now: Date) => Promise<T> {
-  const cache = new WeakMap<DashboardJobs, { readonly at: number; readonly result: T }>();
+): (context: Context) => Promise<T> {
+  const cache = new WeakMap<object, { readonly at: number; readonly result: T }>();
 
-  return async (jobs, now) => {
-    const [last, at] = [cache.get(jobs), now.getTime()];
+  return async ({ shown, options, now }) => {
+    const [last, at] = [cache.get(options.jobs), now.getTime()];
     if (last !== undefined && at >= last.at && at - last.at < ttlMsOf(last.result)) {
       return last.result;
     }
 
-    const result = await read(jobs);
-    cache.set(jobs, { at, result });
+    const result = await read(shown);
+    cache.set(options.jobs, { at, result });
     return result;
   };
 }

@@ -1,10 +1,10 @@
-import type { JobOrder, JobPage, JobSnapshot } from '../../index.ts';
+import type { JobOrder, JobPage, PageOptions } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
-import { candidatesFor, type Candidate } from './candidate.ts';
+import type { ShownJob } from '../../admin/operator/shown/shown-to.ts';
 import type { Excerpt } from './excerpts.ts';
-import { literalLookup, lookupsFor, type Lookup } from './lookups.ts';
+import { literalLookup, lookupsFor, namesOtherSubject, type Lookup } from './lookups.ts';
 
 interface Search {
   /** Null: all scopes. */
@@ -18,11 +18,7 @@ interface Search {
   readonly isSelection?: boolean;
 }
 
-export interface FoundJob extends JobSnapshot {
-  readonly excerpt?: Excerpt;
-  /** With its secrets masked. Absent from a selection. */
-  readonly shownSubject?: string;
-}
+export type FoundJob = ShownJob & { readonly excerpt?: Excerpt };
 
 export interface FoundPage extends JobPage {
   readonly jobs: readonly FoundJob[];
@@ -47,10 +43,7 @@ export async function findJobs(context: Context, search: Search): Promise<FoundP
   const { filter, order, isLiteral, isSelection } = search;
   const positions = search.cursor?.split('.');
   // A cursor with one part continues a literal search.
-  const lookups =
-    isLiteral || positions?.length === 1
-      ? [literalLookup(filter, context.options)]
-      : lookupsFor(filter, context.options);
+  const lookups = isLiteral || positions?.length === 1 ? [literalLookup(filter)] : lookupsFor(filter, context.access);
   const answered: Lookup[] = [];
   const jobs: FoundJob[] = [];
   const next: string[] = [];
@@ -91,10 +84,12 @@ interface LookupRead {
 /** Advances one lookup until it has filled a page, its scan has reached its bound, or it has used its reads. */
 async function readLookup(
   context: Context,
-  { scope, order, isSelection }: Search,
+  search: Search,
   { lookup, position, earlier, listed }: LookupRead,
 ): Promise<{ jobs: FoundJob[]; position: string; searchedTo?: Date }> {
-  const { subject, text } = lookup.filter;
+  const { order, isSelection } = search;
+  const { subject } = lookup.filter;
+  const { text } = search.filter;
   const limit = isSelection ? maxSelection / maxReads : pageSize;
   const jobs: FoundJob[] = [];
   let duplicates = 0;
@@ -105,21 +100,19 @@ async function readLookup(
 
   for (let reads = 0; reads < maxReads && position !== ended && hasRoom(); reads++) {
     const cursor = position === notStarted ? {} : { cursor: position };
-    const page = await context.authorized.list(scope, lookup.filter, { order, limit, ...cursor });
+    const page = await candidatesOf(context, search, lookup, { order, limit, ...cursor });
 
-    for (const candidate of candidatesFor(context, page.jobs, text !== undefined)) {
-      const { row } = candidate;
-      const isListed = listed.some(job => job.id === row.id && job.scope === row.scope);
-      if (subject !== undefined && !(await candidate.showsSubject(subject))) {
+    for (const candidate of page.candidates) {
+      const { job } = candidate;
+      const isListed = listed.some(({ scope, id }) => id === job.id && scope === job.scope);
+      // A job whose payload is too large for a list shows no subject.
+      if (subject !== undefined && (job.subject ?? subject) !== subject) {
         maskedSubjects++;
-      } else if (isListed || (await matchesAny(earlier, candidate))) {
+      } else if (isListed || earlier.some(other => other.match(candidate))) {
         duplicates++;
-      } else {
-        const match = await lookup.match(candidate);
-        if (match === false) continue;
-
-        const shownSubject = isSelection ? undefined : await candidate.shownSubject();
-        jobs.push({ ...row, shownSubject, excerpt: match === true ? undefined : match });
+      } else if (text === undefined || !namesOtherSubject(text, candidate)) {
+        const match = lookup.match(candidate);
+        if (match !== false) jobs.push({ ...job, excerpt: match === true ? undefined : match });
       }
     }
 
@@ -133,10 +126,11 @@ async function readLookup(
   return { jobs, position: maskedSubjects === maxReads * limit ? ended : position };
 }
 
-async function matchesAny(lookups: readonly Lookup[], candidate: Candidate): Promise<boolean> {
-  for (const lookup of lookups) {
-    if (await lookup.match(candidate)) return true;
+async function candidatesOf({ shown }: Context, { scope, filter }: Search, lookup: Lookup, options: PageOptions) {
+  if (filter.text !== undefined) {
+    return shown.candidates(scope, lookup.filter, options);
   }
 
-  return false;
+  const { jobs, ...page } = await shown.list(scope, lookup.filter, options);
+  return { ...page, candidates: jobs.map(job => ({ job, payload: '' })) };
 }

@@ -1,11 +1,8 @@
 import { textMatcher } from '../../core/input/search.ts';
 import { jsonContains, type JsonCondition } from '../../core/internal-api/keys.ts';
-import type { CheckedOptions } from '../options.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
-import type { DisplayedJob } from '../../admin/operator/redaction/displayed-job.ts';
 import { valuesIn } from '../../admin/operator/redaction/json-text.ts';
-import { withoutSecrets } from '../../admin/operator/redaction/secrets.ts';
-import type { Candidate } from './candidate.ts';
+import type { Candidate, Reader } from '../../admin/operator/shown/shown-to.ts';
 import { excerptFinder, wholeExcerpt, type Excerpt } from './excerpts.ts';
 import { metadataLabel, unquoted } from './quoting.ts';
 import { searchTermsOf, type FieldTerm } from './search-terms.ts';
@@ -17,14 +14,19 @@ import { searchTermsOf, type FieldTerm } from './search-terms.ts';
 export interface Lookup {
   readonly filter: ListFilter & JsonCondition;
   /** Returns the excerpt for the job's row, or true for a match without one. */
-  match(job: Candidate): Promise<Excerpt | boolean>;
+  match(candidate: Candidate): Excerpt | boolean;
 }
 
 /** The lookups for a filter's `text`, the most exact first. */
-export function lookupsFor(filter: ListFilter, options: CheckedOptions): Lookup[] {
+export function lookupsFor(filter: ListFilter, reader: Reader): Lookup[] {
   const { text, textIn: _, ...others } = filter;
   const { subjects = [], field, fragments } = text === undefined ? {} : searchTermsOf(text);
-  const inJson: ListFilter = { ...others, textIn: options.redact === 'all' ? ['metadata'] : ['metadata', 'payload'] };
+  if (!reader.mayReadPayloads) {
+    const names = subjects.slice(0, 1).filter(name => filter.names?.includes(name) ?? true);
+    return [...names.map(name => nameLookup(others, name)), literalLookup(filter)];
+  }
+
+  const inJson: ListFilter = { ...others, textIn: ['metadata', 'payload'] };
 
   return [
     ...subjects
@@ -32,14 +34,18 @@ export function lookupsFor(filter: ListFilter, options: CheckedOptions): Lookup[
       .map(subject => subjectLookup(others, subject)),
     ...(field === undefined ? [] : [fieldLookup(inJson, field)]),
     ...(fragments === undefined ? [] : [fragmentLookup(inJson, fragments)]),
-    literalLookup(filter, options),
+    literalLookup(filter),
   ];
+}
+
+function nameLookup(filter: ListFilter, name: string): Lookup {
+  return { filter: { ...filter, names: [name] }, match: ({ job }) => job.name === name };
 }
 
 function subjectLookup(filter: ListFilter, subject: string): Lookup {
   return {
     filter: { ...filter, subject },
-    match: async job => (await job.showsSubject(subject)) && wholeExcerpt('Subject', subject),
+    match: ({ job }) => job.subject === subject && wholeExcerpt('Subject', subject),
   };
 }
 
@@ -51,10 +57,10 @@ function fieldLookup(filter: ListFilter, { keys, values }: FieldTerm): Lookup {
   const isValue = (json: string) => values.some(each => isSame(each, json));
   const groups = storedSpellings({ keys, values });
 
-  return jsonLookup({ ...filter, text: commonWord(values) ?? ':' }, groups, ({ stored, payload, redact }) => {
-    for (const [key, value] of Object.entries(stored.metadata)) {
-      if (isKey(key) && isValue(JSON.stringify(value)) && redact(`${key}=${value}`) === `${key}=${value}`) {
-        return wholeExcerpt('Metadata', metadataLabel(key, value, redact));
+  return jsonLookup({ ...filter, text: commonWord(values) ?? ':' }, groups, ({ job, payload }) => {
+    for (const [key, value] of Object.entries(job.metadata)) {
+      if (isKey(key) && isValue(JSON.stringify(value))) {
+        return wholeExcerpt('Metadata', metadataLabel(key, value));
       }
     }
     for (const { key, start, end } of valuesIn(payload)) {
@@ -102,68 +108,68 @@ function commonWord(spellings: readonly string[]): string | undefined {
 function jsonLookup(
   filter: ListFilter,
   groups: ReadonlyArray<readonly string[]>,
-  find: (job: DisplayedJob) => Excerpt | false,
+  find: (candidate: Candidate) => Excerpt | false,
 ): Lookup {
   const matchers = groups.map(group => group.map(textMatcher));
-  const meetsCondition = ({ stored }: DisplayedJob) => {
-    const texts = [JSON.stringify(stored.metadata), stored.repairedPayload ?? stored.payload];
+  const meetsCondition = ({ job, payload }: Candidate) => {
+    const texts = [JSON.stringify(job.metadata), payload];
     return matchers.every(group => group.some(matches => texts.some(matches)));
   };
 
   return {
     filter: { ...filter, [jsonContains]: groups },
-    match: async candidate => {
-      const job = await candidate.displayed();
-      return job !== null && meetsCondition(job) && find(job);
-    },
+    match: candidate => meetsCondition(candidate) && find(candidate),
   };
 }
 
 /** The filter as the admin API reads it: `text` is a substring of what is stored. */
-export function literalLookup(filter: ListFilter, options: CheckedOptions): Lookup {
-  if (filter.text === undefined) {
-    return { filter, match: async () => true };
+export function literalLookup(filter: ListFilter): Lookup {
+  const { text } = filter;
+  if (text === undefined) {
+    return { filter, match: () => true };
   }
 
-  const hasText = textMatcher(filter.text);
-  const findExcerpt = excerptFinder(filter.text);
-  const findEscaped = excerptFinder(JSON.stringify(filter.text).slice(1, -1));
-  const shows = (text?: string | null) => hasText(withoutSecrets(text ?? '', options));
+  const hasText = subjectForm.test(text) ? wholeWordMatcher(text) : textMatcher(text);
+  const findExcerpt = excerptFinder(text);
+  const escaped = JSON.stringify(text).slice(1, -1);
+  const findEscaped = excerptFinder(escaped);
 
   return {
     filter,
-    match: async candidate => {
-      const { id, state, uniqueKey, metadata, lastError, lastErrorMessage } = candidate.row;
-      const inId = findExcerpt([['ID', withoutSecrets(id, options)]]);
-      if (inId !== undefined) {
-        return inId;
+    match: ({ job, payload }) => {
+      const { id, state, metadata } = job;
+      if (hasText(id)) {
+        return findExcerpt([['ID', id]]) ?? true;
       }
       // The row of a failed job displays its error, so it needs no excerpt.
-      if (state === 'failed' && shows(lastError) && shows(lastErrorMessage)) {
+      if (state === 'failed' && hasText(job.lastErrorMessage ?? '')) {
         return true;
       }
 
-      const job = await candidate.displayed();
-      if (job === null) {
-        return false;
-      }
-      const inPayload = findEscaped([['Payload', job.payload]]);
-      const isMatch =
-        options.redact === 'none' ||
-        inPayload !== undefined ||
-        [uniqueKey, JSON.stringify(metadata), lastError].some(shows) ||
-        [job.payload, job.redact(lastError ?? '')].some(hasText) ||
-        Object.entries(metadata).some(entry => entry.some(hasText) && hasText(job.redact(entry.join('='))));
-      return isMatch && (findExcerpt(displayedFields(job)) ?? inPayload ?? true);
+      const fields = [
+        ...Object.entries(metadata).map(([key, value]) => ['Metadata', metadataLabel(key, value)] as const),
+        ['Payload', payload],
+        ['Unique key', job.uniqueKey ?? ''],
+        ['Error', job.lastError ?? ''],
+      ] as const;
+      const matching = fields.filter(([, shown]) => hasText(shown));
+      const inEscaped = escaped === text ? undefined : findEscaped([['Payload', payload]]);
+      return findExcerpt(matching) ?? inEscaped ?? [JSON.stringify(metadata), ...Object.values(metadata)].some(hasText);
     },
   };
 }
 
-function displayedFields({ stored, payload, redact }: DisplayedJob): Array<readonly [label: string, shown: string]> {
-  return [
-    ...Object.entries(stored.metadata).map(([key, value]) => ['Metadata', metadataLabel(key, value, redact)] as const),
-    ['Payload', payload],
-    ['Unique key', redact(stored.uniqueKey ?? '')],
-    ['Error', redact(stored.lastError ?? '')],
-  ];
+/** `cust:42`, but no URL. */
+const subjectForm = /^\p{L}[\p{L}\d_.-]*:[^\s/"]+$/u;
+
+/** Finds `cust:42` in `"cust:42"` and `cust:42:mail`, but not in `cust:420` or `subcust:42`. */
+function wholeWordMatcher(text: string): (shown: string) => boolean {
+  // JSON writes a line break before the word as `\\n`.
+  const pattern = new RegExp(`(?<!(?<!\\\\)[\\p{L}\\d])${RegExp.escape(text)}(?![\\p{L}\\d])`, 'iu');
+  return shown => pattern.test(shown);
+}
+
+/** Whether the text is only the start of the job's subject, and so names another customer or order: `cust:42-1`. */
+export function namesOtherSubject(text: string, { job: { subject = '' } }: Candidate): boolean {
+  return /\d|:./.test(text) && subject.length > text.length && subject.startsWith(text);
 }

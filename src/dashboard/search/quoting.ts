@@ -11,10 +11,7 @@ export function unquoted(text: string): string {
 const jsonString = /^"(?:[^"\\\u0000-\u001f]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/;
 
 /** A metadata entry as a job's page displays it, and as the search reads it: `orderId=77`. */
-export function metadataLabel(key: string, value: string, redact: (text: string) => string): string {
-  const plain = `${key}=${value}`;
-  const masked = redact(plain);
+export function metadataLabel(key: string, value: string): string {
   const shownKey = /^$|=|^[[{'‘’“”„]/.test(key) ? JSON.stringify(key) : quotedIfUnclear(key);
-
-  return masked === plain ? `${shownKey}=${quotedIfUnclear(value)}` : masked;
+  return `${shownKey}=${quotedIfUnclear(value)}`;
 }

@@ -272,11 +272,15 @@ export const layers: readonly Layer[] = [
     [],
   ),
   // The queries, redaction and replay rules that the dashboard and the CLI share.
-  folder('admin/operator', ['index.ts', 'core/input', 'core/internal-api'], []),
+  folder(
+    'admin/operator',
+    ['index.ts', 'core/input', 'core/internal-api', 'core/basics', 'core/job', 'admin'],
+    ['node:timers/promises'],
+  ),
   folder(
     'dashboard',
     ['index.ts', 'core/input', 'core/internal-api', 'core/loops', 'admin/operator'],
-    ['node:crypto', 'node:timers/promises', 'type node:http'],
+    ['node:crypto', 'type node:http'],
   ),
   // The dashboard's subpath, which is all that the CLI's `dashboard` command needs.
   file('dashboard/index.ts', ['admin/operator', 'dashboard'], []),

@@ -243,14 +243,32 @@ export function memberSetOf(t: Tables, lookups: BatchLookups, { scope, batchOf }
   };
 }
 
-const detailColumns = columnsOf('job', [
-  'payload', 'payload_override', 'result', 'trace_parent', 'trace_state', 'timeout_ms', 'retry_until', 'executor_id',
-  'keep', 'failure', 'copy_of', 'retry_policy',
-]); // prettier-ignore
+const smallDetails = [
+  'trace_parent', 'trace_state', 'timeout_ms', 'retry_until', 'executor_id', 'keep', 'failure', 'copy_of', 'retry_policy',
+] as const; // prettier-ignore
+const detailColumns = columnsOf('job', ['payload', 'payload_override', 'result', ...smallDetails]);
 
 export function readDetails(t: Tables, [scopeHash, id]: RowKey) {
   return sql`
     select ${snapshotColumns()}, ${detailColumns}
+    from ${t.job}
+    where scope_hash = ${scopeHash} and id = ${id}
+  `;
+}
+
+/** Like `readDetails()`, without the result, and with an empty payload if the payloads exceed `maxBytes`. */
+export function readPayloads(
+  t: Tables,
+  byteLength: SqlDialect['byteLength'],
+  [scopeHash, id]: RowKey,
+  maxBytes: number,
+) {
+  const fits = sql`${byteLength(sql`payload`)} + coalesce(${byteLength(sql`payload_override`)}, 0) <= ${maxBytes}`;
+
+  return sql<SnapshotRow & Selected<typeof detailColumns>>`
+    select ${snapshotColumns()}, ${columnsOf('job', smallDetails)}, null as result,
+      case when ${fits} then payload else '' end as payload,
+      case when ${fits} then payload_override end as payload_override
     from ${t.job}
     where scope_hash = ${scopeHash} and id = ${id}
   `;

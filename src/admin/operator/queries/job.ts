@@ -65,7 +65,10 @@ export function suspensionNote({ state }: JobSnapshot, attempts: readonly Attemp
 }
 
 /** The batch whose failed members have probably failed the job. Retrying the job counts them again. */
-export function failedBatchOf({ state }: JobSnapshot, steps: readonly TimelineEntry[]): TimelineEntry | undefined {
+export function failedBatchOf<Step extends TimelineEntry>(
+  { state }: JobSnapshot,
+  steps: readonly Step[],
+): Step | undefined {
   // A batch starts when its first member is staged, so other steps can start after it and end before it.
   const done = steps
     .filter(step => step.state === 'done' || step.state === 'failed')
@@ -114,7 +117,7 @@ export function usedAttempts({ attemptCount, attemptLimit, maxAttempts }: JobSna
 
 /** Like `cancel()`, but tells an interrupted job that is now cancelled from one that stays as it was. */
 export async function cancelOrWithdraw(
-  jobs: Pick<Control, 'cancel' | 'get'>,
+  jobs: Pick<Control, 'cancel'> & { get(id: string): Promise<Pick<JobSnapshot, 'state'> | null> },
   ...[id, options]: Parameters<Control['cancel']>
 ) {
   const answer = await jobs.cancel(id, options);

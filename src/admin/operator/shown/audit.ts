@@ -1,5 +1,13 @@
-import type { AuditAction, AuditEntry, AuditFilter, AuditPage, JobKey, JobSnapshot } from '../../../index.ts';
-import { auditActions } from '../../../core/contracts/audit-queries.ts';
+import { errorKind } from '../../../core/input/error-kind.ts';
+import {
+  auditActions,
+  type AuditAction,
+  type AuditEntry,
+  type AuditFilter,
+  type AuditPage,
+  type JobKey,
+  type JobSnapshot,
+} from '../../../index.ts';
 import type { MessagePageOptions } from '../../message-lists.ts';
 import { mask } from '../redaction/quoted-values.ts';
 import { masksOf, plainMask, type JobMask } from './job-mask.ts';
@@ -76,6 +84,10 @@ function shownField(name: string, value: unknown, how: JobMask): unknown {
   }
   if (typeof value !== 'string' || plainFields.has(name)) {
     return value;
+  }
+  // A group's error is stored as `TypeError (EPIPE)`, but version 1.6 stored its unmasked first line.
+  if (name === 'error') {
+    return errorKind(value.replace(/^\w+(?= \(|$)/, '$&: ')).text;
   }
   // A group's id holds a hash of an error, and a message's key may repeat a secret of its content.
   if (name === 'group' || name === 'keys') {

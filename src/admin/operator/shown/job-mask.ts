@@ -103,10 +103,9 @@ export async function masksOf(
   const masks = new Map<string, JobMask>();
   const distinct = new Map(keys.filter(({ scope }) => source.maySee(scope)).map(key => [nameOf(key), key]));
   for (const slice of slicesOf([...distinct.values()], jobsPerRead)) {
-    const jobs = await nullIfTooSlow(source.unfiltered().admin.detailsOfAll(slice));
+    const jobs = await nullIfTooSlow(source.unfiltered().admin.detailsOfAll(slice, maxListedBytes));
     if (jobs === null) return () => restrictedMask;
-    for (const job of jobs)
-      masks.set(nameOf(job), job.payload.length > maxListedBytes ? restrictedMask : maskOf(reader, job));
+    for (const job of jobs) masks.set(nameOf(job), job.payload === '' ? restrictedMask : maskOf(reader, job));
   }
 
   return key => masks.get(nameOf(key)) ?? ifDeleted;

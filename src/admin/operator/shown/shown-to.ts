@@ -1,3 +1,4 @@
+import { listedName } from '../../../core/job/steps.ts';
 import type { AuditFilter, JobKey, JobSnapshot, PageOptions } from '../../../index.ts';
 import type { MessagePageOptions } from '../../message-lists.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
@@ -5,7 +6,7 @@ import type { ListFilter } from '../queries/list-filter.ts';
 import { stateCountsIn } from '../queries/state-counts.ts';
 import { auditPage } from './audit.ts';
 import { shownGroups, type GroupOptions } from './groups.ts';
-import { jobCount, jobPage } from './job-lists.ts';
+import { candidatePage, jobCount, jobPage } from './job-lists.ts';
 import { maskOf } from './job-mask.ts';
 import { jobReport, type ReportOptions } from './job-report.ts';
 import { shownDetails, shownJobs } from './job-values.ts';
@@ -15,8 +16,9 @@ import { Source, type Reader } from './reader.ts';
 
 export type { ShownAuditEntry } from './audit.ts';
 export type { ShownGroup } from './groups.ts';
-export type { ShownPage } from './job-lists.ts';
-export type { JobReport, ShownFamily, ShownLog, ShownWhy } from './job-report.ts';
+export { allowedFilter, type Candidate, type ShownPage } from './job-lists.ts';
+export { isMasked } from './job-mask.ts';
+export { jobAuditActions, type JobReport, type ShownFamily, type ShownLog, type ShownWhy } from './job-report.ts';
 export type { ShownAttempt, ShownDetails, ShownJob, ShownStep } from './job-values.ts';
 export type { ShownOverview } from './monitoring.ts';
 export type { Reader } from './reader.ts';
@@ -53,6 +55,13 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
       return shownJobs(source, found.filter(({ scope }) => source.maySee(scope))); // prettier-ignore
     },
     list: (scope: string | null, filter: ListFilter, page?: PageOptions) => jobPage(source, scope, filter, page),
+    candidates: (scope: string | null, filter: ListFilter, page: PageOptions) =>
+      candidatePage(source, scope, filter, page),
+    /** The signal that a job waits for, without its suffix. */
+    awaitedSignal: async ({ scope, id }: JobKey) => {
+      const why = await source.in(scope).whyWaiting(id);
+      return why.reason === 'due_later' && why.step?.kind === 'signal' ? listedName(why.step.name) : undefined;
+    },
     /** Masks the jobs that another call has returned, such as an event or the answer of an action. */
     rows: (stored: readonly JobSnapshot[]) => shownJobs(source, stored),
     count: (scope: string | null, filter: ListFilter) => jobCount(source, scope, filter),

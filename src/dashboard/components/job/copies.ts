@@ -1,4 +1,4 @@
-import type { AuditEntry, JobDetails } from '../../../index.ts';
+import type { ShownAuditEntry, ShownDetails } from '../../../admin/operator/shown/shown-to.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
@@ -8,8 +8,8 @@ import { age } from '../time.ts';
 
 export function runAgainForm(
   { access, now }: Pick<Context, 'access' | 'now'>,
-  { name, state }: JobDetails,
-  { audit, hasSteps }: { readonly audit: readonly AuditEntry[]; readonly hasSteps: boolean },
+  { name, state }: ShownDetails,
+  { audit, hasSteps }: { readonly audit: readonly ShownAuditEntry[]; readonly hasSteps: boolean },
 ): Html {
   const last = audit.find(({ action }) => action === 'run_again');
   const content = html`<p>
@@ -31,7 +31,7 @@ const forceField = html`<p>
   <label class="check"><input type="checkbox" name="force" value="yes" required /> Make a copy anyway</label>`;
 
 /** Links a copy to its original, and an original to its newest copy. */
-export function copyLinks({ scope, copyOf }: JobDetails, audit: readonly AuditEntry[]): Content {
+export function copyLinks({ scope, copyOf }: ShownDetails, audit: readonly ShownAuditEntry[]): Content {
   const newest = audit.map(linkToCopy).find(Boolean);
 
   return [
@@ -40,7 +40,7 @@ export function copyLinks({ scope, copyOf }: JobDetails, audit: readonly AuditEn
   ];
 }
 
-export function linkToCopy({ scope, details: { copyId } }: Pick<AuditEntry, 'scope' | 'details'>): Html | null {
+export function linkToCopy({ scope, details: { copyId } }: Pick<ShownAuditEntry, 'scope' | 'details'>): Html | null {
   return scope !== null && typeof copyId === 'string' ? jobLink(scope, copyId) : null;
 }
 

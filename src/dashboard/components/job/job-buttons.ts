@@ -1,17 +1,10 @@
-import type {
-  AnyDefinition,
-  AuditEntry,
-  JobDetails,
-  JobFamily,
-  JobState,
-  TimelineEntry,
-  WhyWaiting,
-} from '../../../index.ts';
+import type { JobReport, ShownDetails, ShownFamily, ShownStep } from '../../../admin/operator/shown/shown-to.ts';
+import type { AnyDefinition, JobState } from '../../../index.ts';
 import type { Access, ActionName } from '../../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import { definitionOf, type Context } from '../../pages/page.ts';
-import { awaitedStep, deadParents, pendingMembers } from '../../../admin/operator/queries/job.ts';
+import { deadParents, pendingMembers } from '../../../admin/operator/queries/job.ts';
 import { dropdown } from '../elements.ts';
 import { numberText } from '../../../admin/operator/format.ts';
 import { actionButton, actionForm, field } from '../form.ts';
@@ -19,18 +12,11 @@ import { runAgainForm } from './copies.ts';
 import { signalHint } from './signal-hint.ts';
 import type { StepList } from './steps-card.ts';
 
-interface JobFacts {
-  readonly audit: readonly AuditEntry[];
-  readonly family: JobFamily;
-  readonly steps: StepList;
-  readonly why: WhyWaiting | null;
-}
-
 /** The action buttons that the job's state and the user's permissions allow. */
 export function jobButtons(
   { access, now, options }: Context,
-  job: JobDetails,
-  { family, steps, why, audit }: JobFacts,
+  { job, family, awaited, audit }: JobReport,
+  steps: StepList,
 ): Content {
   const { scope, id, state, nextRunAt } = job;
   const reasons = unavailableReasons(job, family);
@@ -46,12 +32,12 @@ export function jobButtons(
     state === 'queued' &&
       nextRunAt > now &&
       // Running a job now skips no wait.
-      awaitedStep(why, steps.all) === undefined &&
+      awaited === undefined &&
       actionButton({ access, action: 'run-now', label: 'Run now', kind: 'primary', fields }),
     isOffered('retry') && (!hasCompletionPrompt || steps.all.length > 0) && retryForm(access, job, family, steps),
     parent !== undefined &&
       html`<a class="button primary" href="${linkTo({ page: 'job', scope, id: parent.id })}">View parent job</a>`,
-    access.mayDo('signal') && signalButton(access, definitionOf(options, job), why, steps),
+    signalButton(access, definitionOf(options, job), awaited, steps),
     isOffered('run-again') && runAgainForm({ access, now }, job, { audit, hasSteps: steps.all.length > 0 }),
     isOffered('repair') && edit,
     isOffered('mark-succeeded') && !hasCompletionPrompt && markSucceededForm(access, fields),
@@ -65,7 +51,7 @@ export function jobButtons(
 }
 
 /** The retry button, with options where they apply: leave out dependent jobs, use only the remaining attempts, redo steps. */
-function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFamily, steps: StepList): Content {
+function retryForm(access: Context['access'], job: ShownDetails, { jobs }: ShownFamily, steps: StepList): Content {
   const children = jobs.filter(
     ({ id, failureReason }) => id !== job.id && failureReason === 'cancelled_by_parent',
   ).length;
@@ -92,7 +78,7 @@ function retryForm(access: Context['access'], job: JobDetails, { jobs }: JobFami
   );
 }
 
-function redoFields({ all, shown, redactor }: StepList): Html {
+function redoFields({ all, shown }: StepList): Html {
   return html`<fieldset class="redo">
     <legend>Steps to redo</legend>
     <p class="quiet">
@@ -100,7 +86,7 @@ function redoFields({ all, shown, redactor }: StepList): Html {
       ${all.some(({ name }) => name.includes(':')) && 'A name without a suffix selects its suffixed steps too.'}
       ${shown.length < all.filter(({ isStored }) => isStored).length && 'Only the steps on this page are listed.'}
     </p>
-    <div>${shown.map(({ number, name }) => checkbox('redo', String(number), untrustedText(redactor.name(name))))}</div>
+    <div>${shown.map(({ number, name }) => checkbox('redo', String(number), untrustedText(name)))}</div>
   </fieldset>`;
 }
 
@@ -131,25 +117,30 @@ function markSucceededForm(access: Context['access'], fields: { revision: number
 function signalButton(
   access: Access,
   definition: AnyDefinition | undefined,
-  why: JobFacts['why'],
+  step: ShownStep | undefined,
   steps: StepList,
 ): Content {
-  const step = awaitedStep(why, steps.all);
-  return step?.kind === 'signal' && dropdown('Send signal…', 'primary', signalForm(access, definition, step, steps));
+  if (step?.kind !== 'signal') {
+    return null;
+  }
+
+  return access.mayDo('signal')
+    ? dropdown('Send signal…', 'primary', signalForm(access, definition, step, steps))
+    : html`<span class="quiet">Sending its signal requires the permission <code>maySignal</code>.</span>`;
 }
 
 /** @param rejected a value that wasn't sent, to show again with its error */
 export function signalForm(
   access: Access,
   definition: AnyDefinition | undefined,
-  step: TimelineEntry,
-  { all, redactor }: Omit<StepList, 'shown'>,
+  step: ShownStep,
+  { all }: Omit<StepList, 'shown'>,
   rejected?: { readonly value: string; readonly error: string; readonly loss?: string },
 ): Html {
   const invalid = rejected && html`aria-invalid="true" autofocus`;
   const input = html`<textarea name="value" rows="3" spellcheck="false" ${invalid}>${rejected?.value}</textarea>`;
-  const error = rejected && untrustedText(redactor.text(rejected.error));
-  const name = html`<span class="id">${untrustedText(redactor.name(step.name))}</span>`;
+  const error = rejected && untrustedText(rejected.error);
+  const name = html`<span class="id">${untrustedText(step.name)}</span>`;
   const about =
     step.total > 0
       ? html`<p>This sends ${name}, round ${numberText(step.total)} of a repeated signal.</p>`
@@ -183,7 +174,7 @@ function cancelWorkflowForm(access: Context['access']): Html {
   );
 }
 
-function cancelForm(access: Context['access'], { state, finishedAt, revision }: JobDetails, members: number): Html {
+function cancelForm(access: Context['access'], { state, finishedAt, revision }: ShownDetails, members: number): Html {
   const others = `${numberText(members)} pending batch ${members === 1 ? 'member' : 'members'}`;
 
   return dropdown(
@@ -257,7 +248,7 @@ const byState: Readonly<Record<JobState, Reasons>> = {
 };
 
 /** The reason why each unavailable action doesn't apply to the job now. Actions without an entry are available. */
-function unavailableReasons(job: JobDetails, family: JobFamily): Reasons {
+function unavailableReasons(job: ShownDetails, family: ShownFamily): Reasons {
   const { state, cancelRequestedAt } = job;
 
   return {
@@ -275,7 +266,7 @@ const runAgainPermission = html`<li>
 </li>`;
 
 /** Explains why permitted actions are unavailable for this job, and what it takes to repeat a succeeded one. */
-export function unavailableActions(access: Access, job: JobDetails, family: JobFamily): Content {
+export function unavailableActions(access: Access, job: ShownDetails, family: ShownFamily): Content {
   const reasons = unavailableReasons(job, family);
   const unavailable = (Object.keys(labels) as JobAction[]).filter(action => action in reasons && access.mayDo(action));
   const lacksPermission = job.state === 'succeeded' && !('run-again' in reasons) && !access.mayDo('run-again');

@@ -1,13 +1,18 @@
-import type { AttemptSnapshot, AuditEntry, Dedupe, JobDetails, JobFailure, JobFamily } from '../../../index.ts';
+import type { Dedupe, JobFailure } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
-import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
 import { executorLabel } from '../../../admin/operator/queries/job-log.ts';
 import { usedAttempts } from '../../../admin/operator/queries/job.ts';
-import { maskedSubject } from '../../../admin/operator/redaction/displayed-job.ts';
 import { compacted, indented } from '../../../admin/operator/redaction/json-text.ts';
-import { redacted, type Redacted } from '../../../admin/operator/redaction/secrets.ts';
+import {
+  isMasked,
+  type JobReport,
+  type ShownAttempt,
+  type ShownAuditEntry,
+  type ShownDetails,
+  type ShownFamily,
+} from '../../../admin/operator/shown/shown-to.ts';
 import { metadataLabel } from '../../search/quoting.ts';
 import { auditPhrases } from '../audit-labels.ts';
 import { propertyList, stateBadge, table } from '../elements.ts';
@@ -19,10 +24,6 @@ import { jobGraph } from './job-graph.ts';
 import { jobName, reasonText } from './job-summary.ts';
 import { subjectLink } from './subject-link.ts';
 
-/** Renders a job's free text, such as an error or a cancellation reason, as HTML with secrets masked. */
-type RenderRedacted = (text: string) => Html;
-
-/** @param error is redacted as a whole, because a secret can span lines */
 export function errorCard(error: string, heading: Content = 'Last error'): Html {
   const [first = '', ...rest] = error.split('\n');
 
@@ -39,11 +40,7 @@ export function errorCard(error: string, heading: Content = 'Last error'): Html 
   </section>`;
 }
 
-export function attemptsCard(
-  attempts: readonly AttemptSnapshot[],
-  { now, access }: Context,
-  renderRedacted: RenderRedacted,
-): Html {
+export function attemptsCard(attempts: readonly ShownAttempt[], { now, access }: Context): Html {
   return html`<section>
     <h2 class="over">Attempts</h2>
     ${table({
@@ -55,7 +52,7 @@ export function attemptsCard(
         { label: 'Started', kind: 'small', cell: ({ startedAt }) => time(startedAt) },
         { label: 'Duration', kind: 'small', cell: ({ startedAt, endedAt }) => duration((endedAt ?? now).getTime() - startedAt.getTime()) },
         ...(access.scopes === 'all' ? [{ label: 'Executor', kind: 'wide', cell: executorOf } as const] : []),
-        { label: 'Outcome', kind: 'wide', cell: attempt => outcomeOf(attempt, renderRedacted) },
+        { label: 'Outcome', kind: 'wide', cell: attempt => outcomeOf(attempt) },
       ],
     })}
     ${attempts.length > maxAttempts && html`<p class="quiet">The first ${attempts.length - maxAttempts} attempts aren’t shown.</p>`}
@@ -64,26 +61,27 @@ export function attemptsCard(
 
 const maxAttempts = 50;
 
-function executorOf(attempt: AttemptSnapshot): Html {
+function executorOf(attempt: ShownAttempt): Html {
   return html`<span title="${attempt.executorId}">${untrustedText(executorLabel(attempt))}</span>`;
 }
 
-function outcomeOf({ error, errorMessage, failureReason }: AttemptSnapshot, renderRedacted: RenderRedacted): Content {
+function outcomeOf({ error, errorMessage, failureReason }: ShownAttempt): Content {
   if (error === null) {
     return reasonText(failureReason);
   }
 
   const first = errorMessage!;
   return error === first
-    ? renderRedacted(first)
+    ? untrustedText(first)
     : html`<details>
-        <summary>${renderRedacted(first)}</summary>
-        <pre class="trace" tabindex="0">${renderRedacted(error)}</pre>
+        <summary>${untrustedText(first)}</summary>
+        <pre class="trace" tabindex="0">${untrustedText(error)}</pre>
       </details>`;
 }
 
-export function payloadCard(job: JobDetails, { text }: Redacted, { redact }: CheckedOptions): Html {
-  const submitted = job.repairedPayload !== null && redacted(job.payload, redact, job).text;
+export function payloadCard({ payload, repairedPayload }: ShownDetails): Html {
+  const text = repairedPayload ?? payload;
+  const submitted = repairedPayload !== null && payload;
 
   return html`<section class="card" data-copy>
     <h2>Payload${submitted !== false && html` <span class="badge">edited</span>`}</h2>
@@ -107,7 +105,7 @@ export function resultCard(text: string): Html {
 }
 
 /** For an `onFailure` or `onCancel` job: the job that ended, and why. */
-export function failureCard(scope: string, failure: JobFailure, renderRedacted: RenderRedacted): Html {
+export function failureCard(scope: string, failure: JobFailure): Html {
   const { id, name, state, reason, message } = failure;
   const isCancelled = reason === 'cancel_requested';
 
@@ -117,7 +115,7 @@ export function failureCard(scope: string, failure: JobFailure, renderRedacted: 
       The ${untrustedText(name)} job <a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
       ${isCancelled ? 'was cancelled' : html`${state === 'failed' ? 'failed' : 'was interrupted'}. ${reasonText(reason)}`}.
     </p>
-    ${message !== null && html`<p class="error">${renderRedacted(message)}</p>`}
+    ${message !== null && html`<p class="error">${untrustedText(message)}</p>`}
   </section>`;
 }
 
@@ -140,7 +138,7 @@ export function jsonOf(text: string, { command = 'show', method = '', mayIndent 
 ${untrustedText(formatted.slice(0, maxShownLength))}</pre>`; // prettier-ignore
 }
 
-export function dependenciesCard(job: JobDetails, { jobs, edges, isMore }: JobFamily): Html {
+export function dependenciesCard(job: ShownDetails, { jobs, edges, isMore }: ShownFamily): Html {
   const roleOf = (id: string) => {
     if (id === job.id) return 'this job';
     if (edges.some(({ parentId, childId }) => parentId === id && childId === job.id)) return 'parent';
@@ -165,7 +163,7 @@ export function dependenciesCard(job: JobDetails, { jobs, edges, isMore }: JobFa
   </section>`; // prettier-ignore
 }
 
-export function auditCard(entries: readonly AuditEntry[], renderRedacted: RenderRedacted): Html {
+export function auditCard(entries: readonly ShownAuditEntry[]): Html {
   return html`<section class="card">
     <h2>Audit log</h2>
     <ul class="bare">
@@ -175,9 +173,9 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
             <strong>${untrustedText(actor)}</strong>
             ${action === 'resurrect' && editedFields(details)}${auditPhrases[action]} ${linkToCopy({ scope, details })}
             <span class="quiet">${time(at)}</span>
-            ${typeof details.reason === 'string' && html`<span class="quiet">· ${renderRedacted(details.reason)}</span>`}
-            ${typeof details.signal === 'string' && html`<span class="quiet">· ${renderRedacted(details.signal)}</span>`}
-            ${Array.isArray(details.redo) && html`<span class="quiet">· steps to redo: ${renderRedacted(details.redo.map(quotedIfAmbiguous).join(', '))}</span>`}
+            ${typeof details.reason === 'string' && html`<span class="quiet">· ${untrustedText(details.reason)}</span>`}
+            ${typeof details.signal === 'string' && html`<span class="quiet">· ${untrustedText(details.signal)}</span>`}
+            ${Array.isArray(details.redo) && html`<span class="quiet">· steps to redo: ${untrustedText(details.redo.map(quotedIfAmbiguous).join(', '))}</span>`}
           </li>`,
       )}
     </ul>
@@ -185,7 +183,7 @@ export function auditCard(entries: readonly AuditEntry[], renderRedacted: Render
 }
 
 /** What "Save and retry" has changed, such as `edited its payload and queue, and`. */
-function editedFields({ repaired, queue, priority }: AuditEntry['details']): Content {
+function editedFields({ repaired, queue, priority }: ShownAuditEntry['details']): Content {
   const names = Object.entries({ payload: repaired, queue, priority }).filter(([, value]) => value !== undefined);
   return names.length > 0 && `edited its ${new Intl.ListFormat('en').format(names.map(([name]) => name))}, and `;
 }
@@ -194,24 +192,14 @@ function quotedIfAmbiguous(name: string): string {
   return /[\s,]/.test(name) ? `“${name}”` : name;
 }
 
-/**
- * The job's properties and links, for the sidebar of its detail page.
- *
- * @param executor the executor that runs the job, if known
- */
-export function jobProperties(
-  job: JobDetails,
-  payload: Redacted,
-  executor: AttemptSnapshot['executor'],
-  { options, access }: Context,
-  redact: (text: string) => string,
-): Html {
-  const renderRedacted = (text: string) => untrustedText(redact(text));
+/** The job's properties and links, for the sidebar of its detail page. */
+export function jobProperties({ job, attempts, links: all }: JobReport, { access }: Context): Html {
+  const executor = attempts.findLast(({ executorId }) => executorId === job.executorId)?.executor;
   const { scope, name, version, queue, recurringId, dedupe } = job;
   const labels = Object.entries(job.metadata);
   const { messageId, messageName } = job.metadata;
-  const hasMessageLink = messageId !== undefined && access.mayOpen('message') && redact(messageId) === messageId;
-  const links = options.links(job).filter(({ href }) => /^(https?:|[^:]*$|[/?#.])/i.test(href.trim()));
+  const hasMessageLink = messageId !== undefined && access.mayOpen('message') && !isMasked(messageId);
+  const links = all.filter(({ href }) => /^(https?:|[^:]*$|[/?#.])/i.test(href.trim()));
 
   return html`
     ${links.length > 0 && html`<p class="row links">${links.map(({ label, href }) => html`<a href="${href.trim()}">${label} ↗</a>`)}</p>`}
@@ -219,24 +207,24 @@ export function jobProperties(
       ['Definition', html`<a href="${linkTo({ page: 'jobs', name })}">${untrustedText(name)}</a> <span class="quiet">version ${untrustedText(version)}</span>`],
       ['Queue', html`<a href="${linkTo({ page: 'jobs', queue })}">${untrustedText(queue)}</a>`],
       ['Scope', scope !== '' && untrustedText(scope)],
-      ['Subject', subjectLink(job, maskedSubject(job, options, payload))],
-      ['Message', hasMessageLink && messageName && html`<a href="${linkTo({ page: 'message', id: messageId })}">${renderRedacted(messageName)}</a>`],
+      ['Subject', subjectLink(job)],
+      ['Message', hasMessageLink && messageName && html`<a href="${linkTo({ page: 'message', id: messageId })}">${untrustedText(messageName)}</a>`],
       ['Attempts', html`${usedAttempts(job)} of ${job.maxAttempts} ${job.attemptCount > usedAttempts(job) && html`<span class="quiet">(${job.attemptCount} ${job.attemptCount === 1 ? 'run' : 'runs'} in total)</span>`}`],
       ['Priority', job.priority !== 0 && job.priority],
       ['Created', time(job.createdAt)],
       ['Due', job.state === 'queued' && time(job.nextRunAt)],
       ['Finished', job.finishedAt && time(job.finishedAt)],
-      ['Metadata', labels.length > 0 && labels.map(([key, value]) => html`<span class="label-pair">${untrustedText(metadataLabel(key, value, redact))}</span> `)],
+      ['Metadata', labels.length > 0 && labels.map(([key, value]) => html`<span class="label-pair">${untrustedText(metadataLabel(key, value))}</span> `)],
       ['Recurring job', recurringId && html`<a href="${linkTo({ page: 'jobs', recurring: recurringId })}">${untrustedText(recurringId)}</a>`],
-      ['Unique key', job.uniqueKey && renderRedacted(job.uniqueKey)],
-      ['Dedupe key', dedupe && html`${renderRedacted(dedupe.key)} <span class="quiet">${dedupeText(dedupe)}</span>`],
-      ['Limit key', job.limitKey && limitKey(job.limitKey, access, redact)],
-      ['Result', job.resultRef && renderRedacted(job.resultRef)],
+      ['Unique key', job.uniqueKey && untrustedText(job.uniqueKey)],
+      ['Dedupe key', dedupe && html`${untrustedText(dedupe.key)} <span class="quiet">${dedupeText(dedupe)}</span>`],
+      ['Limit key', job.limitKey && limitKey(job.limitKey, access)],
+      ['Result', job.resultRef && untrustedText(job.resultRef)],
       ['Executor', executor === undefined ? job.executorId && untrustedText(job.executorId) : html`${untrustedText(executor.name)} <span class="quiet">on ${untrustedText(executor.host)}</span>`],
       ['Timeout', job.timeoutMs !== null && duration(job.timeoutMs)],
       ['Retry deadline', job.retryUntil && time(job.retryUntil)],
       ['On interruption', job.onInterrupt === 'hold' ? 'hold for review' : 'retry automatically'],
-      ['Cancellation reason', job.cancelReason && renderRedacted(job.cancelReason)],
+      ['Cancellation reason', job.cancelReason && untrustedText(job.cancelReason)],
       ['Changed by', job.changedBy && untrustedText(job.changedBy)],
       ['Trace', job.trace && html`<code>${job.trace.traceParent.split('-')[1]}</code>`],
     ])}`; // prettier-ignore

@@ -1,20 +1,19 @@
-import type { FailureReason, JobSnapshot } from '../../../index.ts';
+import { errorSummary } from '../../../core/input/error-summary.ts';
+import type { FailureReason } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
-import type { CheckedOptions } from '../../options.ts';
 import type { Context } from '../../pages/page.ts';
-import type { RowFacts } from '../../queries/job-rows.ts';
-import { withoutSecrets } from '../../../admin/operator/redaction/secrets.ts';
+import type { ShownJob } from '../../../admin/operator/shown/shown-to.ts';
 import { age } from '../time.ts';
 
 /** The details cell of a job in a list: its error, its progress, or what it is waiting for. */
-export function jobSummary(job: JobSnapshot & RowFacts, { now, options }: Pick<Context, 'now' | 'options'>): Content {
-  const line = job.errorLine ?? job.lastErrorMessage;
-  const error = line && html`<span class="cut">${untrustedText(withoutSecrets(line, options))}</span>`;
+export function jobSummary(job: ShownJob, { now }: Pick<Context, 'now'>): Content {
+  const line = job.lastError && errorSummary(job.lastError);
+  const error = line && html`<span class="cut">${untrustedText(line)}</span>`;
 
   switch (job.state) {
     case 'running':
-      return job.progress > 0 || job.progressMessage !== null ? progressOf(job, options) : null;
+      return job.progress > 0 || job.progressMessage !== null ? progressOf(job) : null;
     case 'queued':
       return job.nextRunAt > now
         ? html`<span class="sub">${job.failureCount > 0 ? 'Next attempt' : 'Due'} ${age(job.nextRunAt, now)}</span
@@ -26,7 +25,7 @@ export function jobSummary(job: JobSnapshot & RowFacts, { now, options }: Pick<C
       >`;
     case 'cancelled':
       return html`<span class="sub"
-        >${job.cancelReason === null ? reasonText(job.failureReason) : untrustedText(withoutSecrets(job.cancelReason, options))}</span
+        >${job.cancelReason === null ? reasonText(job.failureReason) : untrustedText(job.cancelReason)}</span
       >`;
     case 'interrupted':
       return html`<span class="sub">${reasonText(job.failureReason)}</span>`;
@@ -37,14 +36,11 @@ export function jobSummary(job: JobSnapshot & RowFacts, { now, options }: Pick<C
   }
 }
 
-export function progressOf(
-  { progress, progressMessage }: Pick<JobSnapshot, 'progress' | 'progressMessage'>,
-  options: CheckedOptions,
-): Content {
+export function progressOf({ progress, progressMessage }: ShownJob): Content {
   return html`<span class="progress"
       ><progress max="100" value="${progress}" aria-label="Progress"></progress> ${progress} %</span
     >
-    ${progressMessage !== null && html`<span class="sub">${untrustedText(withoutSecrets(progressMessage, options))}</span>`}`;
+    ${progressMessage !== null && html`<span class="sub">${untrustedText(progressMessage)}</span>`}`;
 }
 
 /** A short description of a failure reason. */
@@ -73,7 +69,7 @@ const reasons: Readonly<Record<FailureReason, string>> = {
  *
  * @param within the scope (such as a tenant) that the list is filtered by, which the row doesn't repeat
  */
-export function jobName({ scope, id, name, version, queue }: JobSnapshot, within: string | null = null): Html {
+export function jobName({ scope, id, name, version, queue }: ShownJob, within: string | null = null): Html {
   return html`<a class="name" href="${linkTo({ page: 'job', scope, id })}"
       >${untrustedText(version === '1' ? name : `${name}@${version}`)}</a
     >

@@ -1,24 +1,23 @@
-import type { JobLogLine } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
-import { attemptsIn, type MaskedLog } from '../../../admin/operator/queries/job-log.ts';
+import type { ShownLog } from '../../../admin/operator/shown/shown-to.ts';
 import { time } from '../time.ts';
 
 /** The lines of `job.log()` by attempt, oldest first. Nothing if the job has none. */
-export function logCard({ lines, isMore }: MaskedLog): Content {
+export function logCard({ lines, isMore }: ShownLog): Content {
   if (lines.length === 0) {
-    return isMore && html`<p class="card quiet">This dashboard hides the job’s log, like its payload.</p>`;
+    return null;
   }
 
   return html`<section class="card">
     <h2>Log</h2>
     ${isMore && html`<p class="quiet">Earlier lines aren’t shown. <code>jobs.logs()</code> returns all of them.</p>`}
     <div class="log" tabindex="0" role="group" aria-label="Log lines">
-      <div>${attemptsIn(lines).map(number => attemptLog(lines.filter(({ attempt }) => attempt === number)))}</div>
+      <div>${[...Map.groupBy(lines, ({ attempt }) => attempt).values()].map(attemptLog)}</div>
     </div>
   </section>`;
 }
 
-function attemptLog(lines: readonly JobLogLine[]): Html {
+function attemptLog(lines: ShownLog['lines']): Html {
   const first = lines[0]!;
   const offset = (at: Date) => `+${(Math.max(at.getTime() - first.at.getTime(), 0) / 1000).toFixed(3)} s`;
 

@@ -1,36 +1,24 @@
 import { awaitedMembersNote } from '../../../core/internal-api/awaited-members.ts';
 import { formatRate } from '../../../core/input/parse-limit.ts';
-import type { JobDetails, JobFamily, WhyWaiting } from '../../../index.ts';
-import { awaitedStep, deadParents, usedAttempts, type HeldMember } from '../../../admin/operator/queries/job.ts';
+import type { JobReport, ShownDetails, ShownFamily } from '../../../admin/operator/shown/shown-to.ts';
+import { deadParents, usedAttempts, type HeldMember } from '../../../admin/operator/queries/job.ts';
 import { html, untrustedText, type Content } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { reasonText } from './job-summary.ts';
 import { stepProgressText } from '../../../admin/operator/step-labels.ts';
-import type { StepList } from './steps-card.ts';
 import { stateBadge } from '../elements.ts';
 import { numberText } from '../../../admin/operator/format.ts';
 import { limitKey } from '../limit-key.ts';
 import { age } from '../time.ts';
 
-/**
- * Explains why a job isn't running and how to fix that, with links to the relevant pages.
- *
- * @param found the result of `whyWaiting()`; null unless the job is waiting, or was cancelled after it had begun
- * @param redact masks the payload's secrets, from which a limit key may be made
- */
-export function stateExplanation(
-  found: WhyWaiting | null,
-  job: JobDetails,
-  family: JobFamily,
-  { access, now }: Context,
-  redact: (text: string) => string,
-): Content {
+/** Explains why a job isn't running and how to fix that, with links to the relevant pages. */
+export function stateExplanation({ why: found, job, family }: JobReport, { access, now }: Context): Content {
   const queue = access.mayOpen('queues')
     ? html`<a href="${linkTo({ page: 'queues' })}">${untrustedText(job.queue)}</a>`
     : untrustedText(job.queue);
 
-  if (found?.reason === 'not_waiting' && found.cancelJobId !== undefined) {
+  if (found.reason === 'not_waiting' && found.cancelJobId !== undefined) {
     return html`The workflow was cancelled, and its onCancel job
       <a class="id" href="${linkTo({ page: 'job', scope: job.scope, id: found.cancelJobId })}"
         >${untrustedText(found.cancelJobId)}</a
@@ -38,8 +26,7 @@ export function stateExplanation(
       undoes its steps. To run it again, make a copy or enqueue a new job. A retry must redo every step that was undone.`;
   }
 
-  switch (found?.reason) {
-    case undefined:
+  switch (found.reason) {
     case 'not_found':
     case 'not_waiting':
       return deadParentsText(job, family) ?? stateText(job, access.mayDo('retry'));
@@ -61,18 +48,18 @@ export function stateExplanation(
       changed${found.changedBy !== null && access.mayOpen('queues') && html` by ${untrustedText(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
     case 'key_paused':
-      return html`Limit key ${limitKey(found.key, access, redact)} is paused. Its settings were last
+      return html`Limit key ${limitKey(found.key, access)} is paused. Its settings were last
       changed${found.changedBy !== null && access.mayOpen('limits') && html` by ${untrustedText(found.changedBy)}`}
       ${age(found.changedAt, now)}.`;
     case 'key_ordered':
-      return html`Jobs with limit key ${limitKey(found.key, access, redact)} run in order. This one waits for
+      return html`Jobs with limit key ${limitKey(found.key, access)} run in order. This one waits for
       ${access.maySee(found.holder.scope) ? holderLink(found.holder) : 'an earlier job'}.`;
     case 'key_concurrency':
-      return html`Limit key ${limitKey(found.key, access, redact)} has reached its concurrency limit:
+      return html`Limit key ${limitKey(found.key, access)} has reached its concurrency limit:
       ${numberText(found.running)} of ${numberText(found.concurrency)} running.`;
     case 'key_rate':
-      return html`Limit key ${limitKey(found.key, access, redact)} has reached its rate limit of
-      ${formatRate(found.rate)}. Its next job can start ${age(found.nextStartAt, now)}.`;
+      return html`Limit key ${limitKey(found.key, access)} has reached its rate limit of ${formatRate(found.rate)}. Its
+      next job can start ${age(found.nextStartAt, now)}.`;
     case 'cap_reached':
       return html`Queue ${queue} has reached its concurrency limit: ${found.running} of ${found.maxRunning} running.`;
     case 'others_first':
@@ -88,26 +75,25 @@ export function stateExplanation(
 }
 
 /** For a job that is suspended in a sleep, or waits for a signal, a batch, a step's retry or a release: what it waits for. Otherwise null. */
-export function waitExplanation(found: WhyWaiting | null, { all, redactor }: StepList, now: Date): Content {
-  if (found?.reason === 'due_later' && found.problem === 'payload_refused') {
+export function waitExplanation({ why: found, awaited: step }: JobReport, now: Date): Content {
+  if (found.reason === 'due_later' && found.problem === 'payload_refused') {
     return html`The deployed schema refuses the job’s payload. Deploy a release that accepts it, or repair or cancel the
     job. It is tried again ${age(found.dueAt, now)}.`;
   }
-  if (found?.reason === 'due_later' && found.problem !== undefined) {
+  if (found.reason === 'due_later' && found.problem !== undefined) {
     return html`The job’s stored steps or signals don’t fit the deployed code. Deploy a release that knows this
     workflow, or cancel the job. It is tried again ${age(found.dueAt, now)}.`;
   }
-  if (found?.reason === 'due_later' && found.retriedStep !== undefined) {
-    return html`Step <span class="id">${untrustedText(redactor.name(found.retriedStep))}</span> has failed. Its next
-      attempt is due ${age(found.dueAt, now)}.`;
+  if (found.reason === 'due_later' && found.retriedStep !== undefined) {
+    return html`Step <span class="id">${untrustedText(found.retriedStep)}</span> has failed. Its next attempt is due
+      ${age(found.dueAt, now)}.`;
   }
 
-  const step = awaitedStep(found, all);
   if (!step?.deadline) {
     return null;
   }
 
-  const name = html`<span class="id">${untrustedText(redactor.name(step.name))}</span>`;
+  const name = html`<span class="id">${untrustedText(step.name)}</span>`;
   const progress = stepProgressText(step);
   return step.kind === 'sleep'
     ? html`The job is sleeping in step ${name}. The sleep ends ${age(step.deadline, now)}.`
@@ -120,7 +106,7 @@ export function heldMemberExplanation(scope: string, { id, waitsFor }: HeldMembe
   return html`<p>Members such as ${link} are waiting for ${waitsFor}.</p>`;
 }
 
-function holderLink({ scope, id, state }: Pick<JobDetails, 'scope' | 'id' | 'state'>): Content {
+function holderLink({ scope, id, state }: Pick<ShownDetails, 'scope' | 'id' | 'state'>): Content {
   return html`<a class="id" href="${linkTo({ page: 'job', scope, id })}">${untrustedText(id)}</a>
     (${stateBadge(state)})`;
 }
@@ -129,7 +115,7 @@ function holderLink({ scope, id, state }: Pick<JobDetails, 'scope' | 'id' | 'sta
  * For a job that was cancelled because its parent jobs didn't succeed, links to those parents, because they need to be
  * fixed first.
  */
-function deadParentsText(job: JobDetails, family: JobFamily): Content {
+function deadParentsText(job: ShownDetails, family: ShownFamily): Content {
   const { scope, failureReason } = job;
   const parents = deadParents(job, family);
   if (failureReason !== 'cancelled_by_parent' || parents.length === 0) {
@@ -141,7 +127,7 @@ function deadParentsText(job: JobDetails, family: JobFamily): Content {
     which didn’t succeed. Retrying the parent also requeues this job.`; // prettier-ignore
 }
 
-function stateText(job: JobDetails, mayRetry: boolean): Content {
+function stateText(job: ShownDetails, mayRetry: boolean): Content {
   const { state, failureReason } = job;
   const reason = reasonText(failureReason);
 

@@ -1,4 +1,3 @@
-import type { JobDetails, TimelineEntry } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
@@ -9,7 +8,7 @@ import {
   pendingMembers,
   stepsPerPage,
 } from '../../../admin/operator/queries/job.ts';
-import type { StepRedactor } from '../../../admin/operator/redaction/values.ts';
+import type { ShownDetails, ShownStep } from '../../../admin/operator/shown/shown-to.ts';
 import { table } from '../elements.ts';
 import { age, time } from '../time.ts';
 import { duration, numberText } from '../../../admin/operator/format.ts';
@@ -24,29 +23,26 @@ import {
 
 /** A job's steps, and the page of them that the URL selects. */
 export interface StepList {
-  readonly all: readonly TimelineEntry[];
+  readonly all: readonly ShownStep[];
   readonly shown: readonly NumberedStep[];
-  readonly redactor: StepRedactor;
 }
 
 /** Links and forms identify a step by its number, counted from 1, because its name may contain a secret. */
-interface NumberedStep extends TimelineEntry {
-  readonly number: number;
-}
+type NumberedStep = ShownStep & { readonly number: number };
 
 /** The query parameter `steps` is the number of the last step shown. By default, that is the newest. */
-export function stepListOf(query: URLSearchParams, all: readonly TimelineEntry[], redactor: StepRedactor): StepList {
+export function stepListOf(query: URLSearchParams, all: readonly ShownStep[]): StepList {
   const asked = Number(query.get('steps'));
   const end = all[asked - 1] === undefined ? all.length : asked;
   const start = Math.max(0, end - stepsPerPage);
 
-  return { all, shown: all.slice(start, end).map((step, index) => ({ ...step, number: start + index + 1 })), redactor };
+  return { all, shown: all.slice(start, end).map((step, index) => ({ ...step, number: start + index + 1 })) };
 }
 
 /** What to do about a workflow that has failed or waits to retry a step. */
-export function stepAdvice(job: JobDetails, { all, redactor }: StepList): Content {
+export function stepAdvice(job: ShownDetails, { all }: StepList): Content {
   const failed = all.findLast(({ error }) => error !== null);
-  const nameOf = ({ name }: TimelineEntry) => html`<span class="id">${untrustedText(redactor.name(name))}</span>`;
+  const nameOf = ({ name }: ShownStep) => html`<span class="id">${untrustedText(name)}</span>`;
   const batch = failedBatchOf(job, all);
 
   // `waitExplanation()` covers a step with its own attempts, which has a deadline.
@@ -64,9 +60,9 @@ export function stepAdvice(job: JobDetails, { all, redactor }: StepList): Conten
   ];
 }
 
-export function stepsCard(context: Context, job: JobDetails, steps: StepList): Html {
+export function stepsCard(context: Context, job: ShownDetails, steps: StepList): Html {
   const { now } = context;
-  const { shown, redactor } = steps;
+  const { shown } = steps;
 
   return html`<section class="steps">
     <h2 class="over">Steps</h2>
@@ -74,10 +70,10 @@ export function stepsCard(context: Context, job: JobDetails, steps: StepList): H
       caption: 'Steps, oldest first',
       rows: shown,
       columns: [
-        { label: 'Step', kind: 'main', cell: step => html`<span class="id">${untrustedText(redactor.name(step.name))}</span> <span class="sub">${kindText(step)}</span>` },
+        { label: 'Step', kind: 'main', cell: step => html`<span class="id">${untrustedText(step.name)}</span> <span class="sub">${kindText(step)}</span>` },
         { label: 'State', kind: 'small', cell: step => stateOf(job, step, now) },
         { label: 'Started', kind: 'small', cell: step => timesOf(step) },
-        { label: 'Result', kind: 'wide', cell: step => [errorOf(step, redactor), progressOf(step), step.counts === null && valueOf(context, job, step, redactor)] },
+        { label: 'Result', kind: 'wide', cell: step => [errorOf(step), progressOf(step), step.counts === null && valueOf(context, job, step)] },
       ],
     })}
     ${footerOf(context, job, steps)}
@@ -95,7 +91,7 @@ const markers: Readonly<Record<string, string>> = {
   rejected: 'interrupted',
 };
 
-function stateOf(job: JobDetails, step: TimelineEntry, now: Date): Html {
+function stateOf(job: ShownDetails, step: ShownStep, now: Date): Html {
   const { state, deadline } = step;
   const text = stepStateText(step);
   const marker = markers[text] ?? 'awaiting';
@@ -106,7 +102,7 @@ function stateOf(job: JobDetails, step: TimelineEntry, now: Date): Html {
     ${isPending && deadline !== null && html`<span class="sub">${step.status === 'retrying' ? 'next attempt' : 'deadline'} ${age(deadline, now)}</span>`}`;
 }
 
-function timesOf(step: TimelineEntry): Html {
+function timesOf(step: ShownStep): Html {
   const ms = stepDurationMs(step);
   const runsCode = step.kind === 'step' || step.kind === 'cursor';
   const facts = [
@@ -117,12 +113,11 @@ function timesOf(step: TimelineEntry): Html {
   return html`${time(step.startedAt)} <span class="sub">${facts.filter(Boolean).join(' · ')}</span>`;
 }
 
-function errorOf({ error }: TimelineEntry, redactor: StepRedactor): Content {
-  const text = error && redactor.text(error);
+function errorOf({ error: text }: ShownStep): Content {
   return text && html`<details class="step-error"><summary>${untrustedText(text.split('\n', 1)[0]!.slice(0, 200))}</summary><pre>${untrustedText(text)}</pre></details>`; // prettier-ignore
 }
 
-function progressOf(step: TimelineEntry): Content {
+function progressOf(step: ShownStep): Content {
   const { counts } = step;
   const text = stepProgressText(step);
   const bar =
@@ -135,20 +130,20 @@ function progressOf(step: TimelineEntry): Content {
 
 const maxPreviewLength = 80;
 
-function valueOf({ query }: Context, { scope, id }: JobDetails, step: NumberedStep, redactor: StepRedactor): Content {
+function valueOf({ query }: Context, { scope, id }: ShownDetails, step: NumberedStep): Content {
   const href = `${linkTo({ page: 'job', scope, id, steps: query.get('steps'), step: step.number })}#step-value`;
-  if ((step.valueText?.length ?? 0) > maxListedValueLength) {
+  if (step.valueLength > maxListedValueLength) {
     return html`<a href="${href}">View large value</a>`;
   }
 
-  const text = redactor.value(step);
+  const text = step.valueText;
   return (
     text !== null &&
     html`<code>${untrustedText(text.slice(0, maxPreviewLength))}</code>${text.length > maxPreviewLength && html`… <a href="${href}">View value</a>`}` // prettier-ignore
   );
 }
 
-function footerOf({ access }: Context, job: JobDetails, { all, shown }: StepList): Content {
+function footerOf({ access }: Context, job: ShownDetails, { all, shown }: StepList): Content {
   const { scope, id } = job;
   const [first, last] = [shown[0]!.number, shown.at(-1)!.number];
   const button = (label: string, href: string) => html`<a class="button" href="${href}">${label}</a>`;
@@ -166,15 +161,15 @@ function footerOf({ access }: Context, job: JobDetails, { all, shown }: StepList
 }
 
 /** The whole value of the step whose number is in the query parameter `step`. */
-export function stepValueCard(query: URLSearchParams, { all, redactor }: StepList): Content {
+export function stepValueCard(query: URLSearchParams, { all }: StepList): Content {
   const step = all[Number(query.get('step')) - 1];
-  const text = step && redactor.value(step);
+  const text = step?.valueText;
   if (!step || !text) {
     return null;
   }
 
   return html`<section class="card" id="step-value" data-copy>
-    <h2>Value of ${untrustedText(redactor.name(step.name))}</h2>
+    <h2>Value of ${untrustedText(step.name)}</h2>
     ${jsonOf(text)}
   </section>`;
 }
