@@ -73,11 +73,21 @@ async function runCommand(
 
   try {
     const connected = await open(command.isReadOnly);
-    const invocation = { ...connected, ...printers, args, values, terminal, isJson: values.has('json') };
     return await command.run({
-      ...invocation,
+      ...connected,
+      ...printers,
+      args,
+      values,
+      terminal,
+      isJson: values.has('json'),
       shown: shownTo(reader, connected.jobs),
       connectWritable: () => open(false),
+      openDashboard: async ({ title, isWritable }) => {
+        const { jobs } = isWritable ? await open(false) : connected;
+        // Imported lazily, so that other commands don't load the dashboard.
+        const { createDashboard } = await import('../dashboard/index.ts');
+        return createDashboard({ jobs, title });
+      },
     });
   } finally {
     await Promise.all(opened.map(({ close }) => close()));

@@ -96,9 +96,11 @@ test.each([
 });
 
 test('the printed value has no secrets and no control characters', async () => {
-  const { out } = await send([JSON.stringify({ password: 'hunter2', note: '\u001b[2J\u009b\u202e' })]);
+  const { out } = await send([
+    JSON.stringify({ password: 'hunter2', with: 'sk-12345678', note: '\u001b[2J\u009b\u202e' }),
+  ]);
 
   expect(out).toContain(String.raw`"note":"\u001b[2J\u009b\u202e"`);
-  expect(out).not.toContain('hunter2');
+  expect(out).not.toMatch(/hunter2|sk-12345678/);
   expect(await stored()).toContain('hunter2');
 });

@@ -1,24 +1,17 @@
+import type { ShownJob, ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { epochMsOf, type Instant } from '../../core/input/instant.ts';
-import {
-  activeStates,
-  type BulkAnswer,
-  type BulkOptions,
-  type JobFilter,
-  type Jobs,
-  type JobSnapshot,
-  type JobState,
-  type ScopedJobs,
-} from '../../index.ts';
+import { activeStates, type BulkAnswer, type BulkOptions, type JobFilter, type JobState } from '../../index.ts';
 import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
 import { explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import { parseTime } from '../options/parse-time.ts';
 import { databaseLabel, formatCount, formatNumber, formatTime } from '../output/format.ts';
 import { styled } from '../output/span.ts';
+import type { ScopedActions } from './actions.ts';
 import { clearProgress, printProgress, runUntilStopped, type BulkRun } from './bulk-progress.ts';
 import type { Command, Invocation } from './command.ts';
 import { confirm, notConfirmed, type Impact } from './confirm.ts';
-import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
+import { groupOption, withGroup, type Selection } from './failure-group.ts';
 import { jobColumns, jobRow } from './job-table.ts';
 import { locateJob, withBatch } from './locate-job.ts';
 
@@ -43,18 +36,13 @@ export interface Change {
   /** Follows the job count in the line that is printed before confirmation, such as `would be retried`. */
   readonly previewText: string;
   /** Changes one job, and returns a key of `resultTexts`. */
-  readonly changeOne: (jobs: ScopedJobs<never>, id: string, context: ChangeContext) => Promise<string>;
+  readonly changeOne: (jobs: ScopedActions, id: string, context: ChangeContext) => Promise<string>;
   /** The message that follows the job's id, by result. Messages that start with `✓` mean success. */
   readonly resultTexts: Readonly<Record<string, string>>;
   /** The JSON that a successful change by id has stored, to print with its result. */
-  readonly valueText?: (job: JobSnapshot) => string;
+  readonly valueText?: (job: ShownJob) => Promise<string>;
   /** Changes all matching jobs. */
-  readonly changeMany: (
-    jobs: Jobs,
-    filter: Selection,
-    options: BulkOptions,
-    values: OptionValues,
-  ) => Promise<BulkAnswer>;
+  readonly changeMany: (invocation: Invocation, filter: Selection, options: BulkOptions) => Promise<BulkAnswer>;
   /** Follows the number of changed jobs in the last line of output, such as `queued`. */
   readonly doneText: string;
   /** Follows the number of matching jobs that can't be changed, in the preview. @default nothing is printed */
@@ -76,11 +64,11 @@ export async function changeByIds(
   change: Pick<Change, 'changeOne' | 'resultTexts' | 'valueText' | 'requeues'>,
   askConfirmation: () => Promise<void>,
 ): Promise<ExitCode> {
-  const { args, jobs, values, terminal, stdout, stderr, isJson } = invocation;
+  const { args, jobs, shown, values, terminal, stdout, stderr, isJson } = invocation;
   const ids = [...new Set(args)];
-  const found = new Map<string, JobSnapshot | null>();
+  const found = new Map<string, ShownJob | null>();
   for (const id of ids) {
-    const job = await locateJob(jobs, id, values.text('scope'));
+    const job = await locateJob(shown, id, values.text('scope'));
     found.set(job?.id ?? id, job);
   }
 
@@ -97,13 +85,13 @@ export async function changeByIds(
   }
 
   const results = [];
-  for (const [id, job] of change.requeues ? await inKeyOrder(jobs, found) : found) {
+  for (const [id, job] of change.requeues ? await inKeyOrder(shown, found) : found) {
     const context = { actor: terminal.actor, values };
     const { result, requeued } = await countingRequeued(jobs, async () =>
-      job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope) as ScopedJobs<never>, id, context),
+      job === null ? 'not_found' : change.changeOne(jobs.scope(job.scope), id, context),
     );
     const dependents = requeued - Number(change.requeues === true && isSuccess(change, result));
-    const valueText = job !== null && isSuccess(change, result) ? change.valueText?.(job) : undefined;
+    const valueText = job !== null && isSuccess(change, result) ? await change.valueText?.(job) : undefined;
     results.push({ id, scope: job?.scope ?? null, answer: result, valueText });
     if (!isJson) {
       stdout.line(...resultLine(id, change.resultTexts[result] ?? result));
@@ -123,17 +111,17 @@ export async function changeByIds(
   return results.every(({ answer: result }) => isSuccess(change, result)) ? exitCodes.ok : exitCodes.problemFound;
 }
 
-/** Sorts the jobs oldest first if any share a limit key. `list` prints ids in the opposite order. */
-async function inKeyOrder({ admin }: Jobs, found: ReadonlyMap<string, JobSnapshot | null>) {
+/** Sorts the jobs oldest first if they may share a limit key. `list` prints ids in the opposite order. */
+async function inKeyOrder(shown: ShownJobs, found: ReadonlyMap<string, ShownJob | null>) {
   const known = [...found.values()].filter(job => job !== null);
-  const limitKeys = known.flatMap(({ limitKey }) => limitKey ?? []);
-  if (new Set(limitKeys).size === limitKeys.length) {
+  // Masks can make equal keys differ, so the keys aren't compared.
+  if (known.filter(({ limitKey }) => limitKey !== undefined).length < 2) {
     return found;
   }
 
   // `createdAt` has only milliseconds, so the exact order comes from the list.
   const ranks = new Map<string, number>();
-  const keyOf = ({ scope, id }: Pick<JobSnapshot, 'scope' | 'id'>) => JSON.stringify([scope, id]);
+  const keyOf = ({ scope, id }: Pick<ShownJob, 'scope' | 'id'>) => JSON.stringify([scope, id]);
   const unranked = known.toSorted((a, b) => +b.createdAt - +a.createdAt);
   while (unranked.length > 0) {
     const some = unranked.splice(0, 1000);
@@ -141,18 +129,18 @@ async function inKeyOrder({ admin }: Jobs, found: ReadonlyMap<string, JobSnapsho
     const filter = { ids: some.map(({ id }) => id), ...(isOneScope && { scope: some[0]!.scope }) };
     let cursor: string | undefined;
     do {
-      const page = await admin.list(filter, { cursor });
+      const page = await shown.list(null, filter, { cursor });
       page.jobs.forEach(job => ranks.set(keyOf(job), ranks.size));
       cursor = page.next ?? undefined;
     } while (cursor !== undefined);
   }
-  const rankOf = (job: JobSnapshot | null) => (job && ranks.get(keyOf(job))) ?? -1;
+  const rankOf = (job: ShownJob | null) => (job && ranks.get(keyOf(job))) ?? -1;
 
   return [...found].sort(([, a], [, b]) => rankOf(b) - rankOf(a));
 }
 
 /** Counts the requeued jobs by their events, because a change's result leaves out the dependent ones. */
-async function countingRequeued<Result>({ events }: Jobs, change: () => Promise<Result>) {
+async function countingRequeued<Result>({ events }: Invocation['jobs'], change: () => Promise<Result>) {
   let requeued = 0;
   const unsubscribe = events.subscribe(event => {
     if (event.event === 'job_retried' || event.event === 'job_resurrected') requeued++;
@@ -217,7 +205,7 @@ async function changeMatching(
     );
   }
   if (preview > 0) {
-    const { jobs } = await listSelected(invocation.jobs, filter, {
+    const { jobs } = await invocation.shown.list(null, filter, {
       limit: Math.min(sampleSize, preview),
       ...(change.requeues && { order: 'oldest' }),
     });
@@ -289,11 +277,12 @@ function statesText(states: readonly JobState[]): string {
 }
 
 async function changeUpTo(
-  { jobs, values, terminal }: Invocation,
+  invocation: Invocation,
   change: Change,
   filter: Selection,
   { limit, interrupted }: { readonly limit: number; readonly interrupted: AbortSignal },
 ): Promise<BulkRun<BulkAnswer>> {
+  const { terminal } = invocation;
   const total = { matched: 0, affected: 0 };
   for (;;) {
     // The `limit` of a bulk call is at most 1,000, or `'all'`.
@@ -301,7 +290,7 @@ async function changeUpTo(
     const { result, isStopped } = await runUntilStopped<BulkAnswer>(
       onProgress => {
         const options = { limit: left === Infinity ? ('all' as const) : Math.min(left, 1000), actor: terminal.actor };
-        return change.changeMany(jobs, filter, { ...options, onProgress }, values);
+        return change.changeMany(invocation, filter, { ...options, onProgress });
       },
       progress => {
         printProgress(terminal, total.affected + progress.affected);
@@ -361,21 +350,16 @@ interface Preview {
 }
 
 /** Counts the jobs that would be changed. Its cost is bounded: `admin.count()` stops at 10,000 jobs. */
-async function previewOf(
-  { jobs, values }: Invocation,
-  change: Change,
-  filter: Selection,
-  limit: number,
-): Promise<Preview> {
+async function previewOf(invocation: Invocation, change: Change, filter: Selection, limit: number): Promise<Preview> {
   const { result, isStopped } = await runUntilStopped<BulkAnswer>(
-    onProgress => change.changeMany(jobs, filter, { limit: 'all', preview: true, onProgress }, values),
+    onProgress => change.changeMany(invocation, filter, { limit: 'all', preview: true, onProgress }),
     ({ matched }) => matched >= maxExamined,
   );
   const skipped = result.matched - result.affected;
   // The database can't count a group.
   const { count, isMore } =
     isStopped && filter.group === undefined
-      ? await jobs.admin.count(filter)
+      ? await invocation.shown.count(null, filter)
       : { count: isStopped ? result.matched : result.affected, isMore: isStopped };
 
   const examined = isStopped ? result.matched : null;

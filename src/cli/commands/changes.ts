@@ -1,19 +1,12 @@
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { cancelOrWithdraw } from '../../admin/operator/queries/job.ts';
-import {
-  activeStates,
-  finishedStates,
-  jobStates,
-  type BulkAnswer,
-  type BulkOptions,
-  type Jobs,
-  type ScopedJobs,
-} from '../../index.ts';
+import { activeStates, finishedStates, jobStates, type BulkAnswer, type BulkOptions } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
+import type { ScopedActions } from './actions.ts';
 import type { Change } from './change-jobs.ts';
 import type { Invocation } from './command.ts';
-import { deadLetterFilter, deadLetterStates, groupOption, listSelected, type Selection } from './failure-group.ts';
+import { deadLetterFilter, deadLetterStates, groupOption, type Selection } from './failure-group.ts';
 
 const notFound = { not_found: 'was not found' };
 const requeueResults = {
@@ -63,7 +56,7 @@ const retry: Change = {
       : jobs.resurrect(id, { ...options, redo });
   },
   resultTexts: requeueResults,
-  changeMany: (jobs, filter, options, values) =>
+  changeMany: ({ jobs, values }, filter, options) =>
     jobs.deadLetters.resurrect(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
   doneText: 'queued',
 };
@@ -72,7 +65,7 @@ const retryWithRemaining: Change = {
   ...retry,
   previewText: 'would be retried with their remaining attempts',
   changeOne: (jobs, id, { actor, values }) => jobs.retry(id, { actor, ...withChildren(values) }).catch(asCompensated),
-  changeMany: (jobs, filter, options, values) =>
+  changeMany: ({ jobs, values }, filter, options) =>
     jobs.deadLetters.retry(deadLetterFilter(filter), { ...options, ...withChildren(values) }),
   skippedText: 'skipped, no attempts left: use `--attempts new`',
 };
@@ -119,7 +112,7 @@ const cancel: Change = {
     finished: 'has already finished',
     ...notFound,
   },
-  changeMany: (jobs, filter, options, values) =>
+  changeMany: ({ jobs, values }, filter, options) =>
     jobs.admin.cancelAll(filter, { ...options, ...cancelReasonOf(values) }),
   doneText: 'cancelled (for running jobs, cancellation was requested)',
 };
@@ -149,9 +142,10 @@ const markSucceeded: Change = {
     not_finished: "hasn't finished",
     ...notFound,
   },
-  changeMany: (jobs, filter, options, values) => {
+  changeMany: (invocation, filter, options) => {
+    const { values } = invocation;
     const { group: _, ...onlyIf } = filter;
-    return changeOneByOne(jobs, filter, options, async (scoped, id) => {
+    return changeOneByOne(invocation, filter, options, async (scoped, id) => {
       const markOptions = {
         resultRef: values.text('result') ?? null,
         ...actorOf(options),
@@ -178,7 +172,7 @@ const purge: Change = {
     return affected === 1 ? 'purged' : 'kept';
   },
   resultTexts: { purged: '✓ is deleted', kept: "hasn't finished, or another job depends on it", ...notFound },
-  changeMany: async (jobs, filter, options) => {
+  changeMany: async ({ jobs }, filter, options) => {
     const { scope, ...others } = filter;
     if (scope !== undefined && filter.group === undefined) {
       return jobs.scope(scope).purge(others, options);
@@ -202,9 +196,9 @@ const runNow: Change = {
   previewText: 'would become due now',
   changeOne: (jobs, id, { actor }) => jobs.runNow(id, { actor }),
   resultTexts: { due: '✓ is due now', not_queued: "isn't queued", ...notFound },
-  changeMany: (jobs, filter, options) => {
+  changeMany: (invocation, filter, options) => {
     return changeOneByOne(
-      jobs,
+      invocation,
       filter,
       options,
       async (scoped, id) => (await scoped.runNow(id, { ...actorOf(options), onlyIf: filter })) === 'due',
@@ -223,19 +217,19 @@ const pageSize = 200;
 
 /** Emulates a bulk call for an action that has none, newest job first. Jobs that can't be changed are skipped. */
 async function changeOneByOne(
-  jobs: Jobs,
+  { jobs, shown }: Invocation,
   filter: Selection,
   { limit, preview = false, onProgress }: BulkOptions,
-  change: (jobs: ScopedJobs<never>, id: string) => Promise<boolean>,
+  change: (jobs: ScopedActions, id: string) => Promise<boolean>,
 ): Promise<BulkAnswer> {
   const max = limit === 'all' ? Infinity : limit;
   const progress = { matched: 0, affected: 0 };
   let cursor: string | null | undefined;
   while (cursor !== null && progress.affected < max) {
-    const page = await listSelected(jobs, filter, { limit: pageSize, ...(cursor !== undefined && { cursor }) });
+    const page = await shown.list(null, filter, { limit: pageSize, ...(cursor !== undefined && { cursor }) });
     for (const { scope, id } of page.jobs.slice(0, max - progress.affected)) {
       progress.matched++;
-      progress.affected += preview || (await change(jobs.scope(scope) as ScopedJobs<never>, id)) ? 1 : 0;
+      progress.affected += preview || (await change(jobs.scope(scope), id)) ? 1 : 0;
     }
     onProgress?.({ ...progress });
     cursor = page.next;

@@ -1,9 +1,11 @@
 import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
+import type { Dashboard } from '../../dashboard/index.ts';
 import { usageError, type ExitCode } from '../cli-error.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import type { Connected } from '../orm/connect.ts';
 import type { Printer } from '../output/printer.ts';
 import type { Terminal } from '../terminal.ts';
+import type { Actions } from './actions.ts';
 
 /** A CLI command: its arguments, its text for `--help` and the docs, and its implementation. */
 export interface Command {
@@ -21,7 +23,8 @@ export interface Command {
 }
 
 /** What a command's `run` receives: its parsed arguments, the open database connection and the output streams. */
-export interface Invocation extends Connected {
+export interface Invocation extends Omit<Connected, 'jobs' | 'close'> {
+  readonly jobs: Actions;
   /** The only way to read jobs and messages, so that a command masks as the dashboard does. */
   readonly shown: ShownJobs;
   readonly args: readonly string[];
@@ -33,7 +36,9 @@ export interface Invocation extends Connected {
   readonly stderr: Printer;
   readonly isJson: boolean;
   /** Opens a writable connection to the same database, for a command that may need one. It is closed automatically. */
-  readonly connectWritable: () => Promise<Connected>;
+  readonly connectWritable: () => Promise<Omit<Connected, 'jobs' | 'close'>>;
+  /** Creates a dashboard for the same database, which applies `shownTo()` itself. */
+  readonly openDashboard: (options: { readonly title: string; readonly isWritable: boolean }) => Promise<Dashboard>;
 }
 
 /** Rejects extra positional arguments. Ignoring one would make the command do more than intended. @throws CliError */

@@ -24,12 +24,9 @@ export const dashboard: Command = {
     rejectExtraArgs(invocation);
     const { values, terminal, stdout, isJson } = invocation;
     const mayAct = values.has('act') || !(await isSharedDatabase(invocation));
-    const { jobs } = mayAct ? await invocation.connectWritable() : invocation;
+    const pages = await invocation.openDashboard({ title: textOf(databaseLabel(invocation)), isWritable: mayAct });
     const interrupted = terminal.untilInterrupted();
 
-    // Imported lazily, so that other commands don't load the dashboard.
-    const { createDashboard } = await import('../../dashboard/index.ts');
-    const pages = createDashboard({ jobs, title: textOf(databaseLabel(invocation)) });
     const access = {
       actor: terminal.actor,
       may: mayAct ? 'act' : 'read',

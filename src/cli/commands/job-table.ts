@@ -1,17 +1,18 @@
-import type { JobSnapshot, JobState } from '../../index.ts';
+import type { ShownJob } from '../../admin/operator/shown/shown-to.ts';
+import { errorSummary } from '../../core/input/error-summary.ts';
+import type { JobState } from '../../index.ts';
 import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
 import { formatTime } from '../output/format.ts';
-import { errorLine } from '../output/masking.ts';
 
 export const jobColumns: readonly Column[] = ['ID', 'SCOPE', 'STATE', 'NAME', 'QUEUE', 'TIME', 'ERROR'].map(title => ({
   title,
 }));
 
 /** A job's table row. The scope cell is empty for a job without a scope. */
-export function jobRow(job: JobSnapshot, now: number): readonly Cell[] {
+export function jobRow(job: ShownJob, now: number): readonly Cell[] {
   const { id, scope, name, version, queue, lastError } = job;
-  const error = errorLine(lastError);
+  const error = errorSummary(lastError ?? '');
 
   return [id, scope, stateOf(job.state), nameOf({ name, version }), queue, formatTime(whenOf(job), now), error];
 }
@@ -35,6 +36,6 @@ export function stateOf(state: JobState): Span {
 }
 
 /** The TIME column: the finish time of a finished job, the due time of a queued one, otherwise the creation time. */
-function whenOf({ finishedAt, state, nextRunAt, createdAt }: JobSnapshot): Date {
+function whenOf({ finishedAt, state, nextRunAt, createdAt }: ShownJob): Date {
   return finishedAt ?? (state === 'queued' ? nextRunAt : createdAt);
 }

@@ -22,10 +22,10 @@ const list: Command = {
       invocation,
       'For one key, use `limits show`, `set`, `clear`, `pause` or `resume`. For a queue, use `limit`.',
     );
-    const { jobs, values, stdout, isJson, terminal } = invocation;
+    const { shown, values, stdout, isJson, terminal } = invocation;
     const after = values.text('after');
     const backlog = values.has('backlog');
-    const found = await jobs.limits.list({ limit: pageSize + 1, backlog, ...(after !== undefined && { after }) });
+    const found = await shown.limitKeys({ limit: pageSize + 1, backlog, ...(after !== undefined && { after }) });
     const limits = found.slice(0, pageSize);
     const next = found.length > pageSize ? limits.at(-1)!.key : null;
     if (isJson) {
@@ -117,7 +117,7 @@ function pauseCommand(verb: 'pause' | 'resume', participle: string, summary: str
 }
 
 async function statusOfArg(invocation: Invocation, backlog = false): Promise<LimitKeyStatus> {
-  const [status] = await invocation.jobs.limits.list({ keys: [singleArg(invocation, 'limit key')], backlog });
+  const [status] = await invocation.shown.limitKeys({ keys: [singleArg(invocation, 'limit key')], backlog });
   return status!;
 }
 

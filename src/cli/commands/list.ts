@@ -1,21 +1,14 @@
+import type { ShownJob, ShownJobs, ShownPage } from '../../admin/operator/shown/shown-to.ts';
 import { keyText } from '../../core/basics/job-key.ts';
 import { findByTypedId } from '../../core/input/search.ts';
 import { keySearchNote } from '../../admin/operator/queries/messages.ts';
-import {
-  InvalidOptionError,
-  type JobFilter,
-  type JobOrder,
-  type JobPage,
-  type Jobs,
-  type JobSnapshot,
-} from '../../index.ts';
+import { InvalidOptionError, type JobFilter, type JobOrder } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime } from '../output/format.ts';
-import { maskedJob } from '../output/masking.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, singleArg, type Command, type Invocation } from './command.ts';
-import { groupOption, listSelected, withGroup, type Selection } from './failure-group.ts';
+import { groupOption, withGroup, type Selection } from './failure-group.ts';
 import { jobColumns, jobRow } from './job-table.ts';
 import { withBatch } from './locate-job.ts';
 import { depthOf, depthOption, isWorthPrinting, printFoundMessages } from './message-tables.ts';
@@ -34,13 +27,13 @@ export const list: Command = {
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation, 'To find a job, use `find`.');
-    const { values, jobs, terminal } = invocation;
+    const { values, shown, terminal } = invocation;
     const given = values.has('waiting-for-signal')
       ? { ...jobFilterOf(values, terminal.now(), ['queued']), waitsForSignal: true }
       : jobFilterOf(values, terminal.now());
     const selected = await withGroup(invocation, await withBatch(invocation, given));
     const filter = await withTrimmedMetadata(invocation, selected);
-    const found = await jobsMatching(jobs, filter, orderOf(filter), limitOf(values) ?? defaultLimit);
+    const found = await jobsMatching(shown, filter, orderOf(filter), limitOf(values) ?? defaultLimit);
 
     printJobs(invocation, found, 'Raise the limit, for example --limit 1000.');
     if (found.jobs.length === 0 && filter === selected) {
@@ -54,7 +47,7 @@ export const list: Command = {
  * Ignores the spaces in `orderId = 77`, as the dashboard does, unless a job has the entry with them. Commands that change
  * jobs never do this: once a `purge` had deleted the exact matches, repeating it would delete other jobs.
  */
-async function withTrimmedMetadata({ jobs, stderr }: Invocation, filter: Selection): Promise<Selection> {
+async function withTrimmedMetadata({ shown, stderr }: Invocation, filter: Selection): Promise<Selection> {
   if (filter.metadata === undefined) {
     return filter;
   }
@@ -67,7 +60,7 @@ async function withTrimmedMetadata({ jobs, stderr }: Invocation, filter: Selecti
   }
   // A search is bounded, so the whole filter may reach older jobs than the metadata alone.
   for (const exact of [filter, { metadata: filter.metadata }]) {
-    if ((await jobsMatching(jobs, exact, orderOf(exact), 1)).jobs.length > 0) {
+    if ((await jobsMatching(shown, exact, orderOf(exact), 1)).jobs.length > 0) {
       return filter;
     }
   }
@@ -84,13 +77,13 @@ function orderOf({ states }: JobFilter): JobOrder {
 
 function printJobs(
   invocation: Invocation,
-  { jobs, next, searchedTo }: Matching,
+  { jobs, next, searchedTo }: ShownPage,
   howToSeeMore: string,
   moreJson = {},
 ): void {
   const { stdout, terminal, isJson } = invocation;
   if (isJson) {
-    stdout.json({ jobs: jobs.map(job => maskedJob(job)), next, searchedTo, ...moreJson });
+    stdout.json({ jobs, next, searchedTo, ...moreJson });
     return;
   }
 
@@ -124,7 +117,7 @@ export const find: Command = {
   isReadOnly: true,
   run: async invocation => {
     const text = singleArg(invocation, 'search text');
-    const found = merged(await foundBy(invocation.jobs, text), await foundBySubject(invocation.jobs, text));
+    const found = merged(await foundBy(invocation.shown, text), await foundBySubject(invocation.shown, text));
     const query = { by: 'text', text: text.trim(), depth: depthOf(invocation.values), limit: defaultLimit } as const;
     const messages = await invocation.shown.messages().find(query);
 
@@ -142,16 +135,16 @@ export const find: Command = {
   },
 };
 
-async function foundBy(jobs: Jobs, text: string): Promise<Matching> {
-  const withId = await findByTypedId(text, id => jobs.admin.find(id));
-  return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : jobs.admin.list({ text });
+async function foundBy(shown: ShownJobs, text: string): Promise<ShownPage> {
+  const withId = await findByTypedId(text, id => shown.find(id));
+  return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : shown.list(null, { text });
 }
 
 /** Null if no job has the text as its subject, with or without the spaces around it. */
-async function foundBySubject(jobs: Jobs, text: string): Promise<Matching | null> {
+async function foundBySubject(shown: ShownJobs, text: string): Promise<ShownPage | null> {
   for (const subject of new Set([text, text.trim()])) {
     try {
-      const page = await jobs.admin.list({ subject });
+      const page = await shown.list(null, { subject });
       if (page.jobs.length > 0) return page;
     } catch (error) {
       // A search text needn't be a valid subject: it may be longer, for example.
@@ -163,7 +156,7 @@ async function foundBySubject(jobs: Jobs, text: string): Promise<Matching | null
 }
 
 /** The job with the id stays first, where scripts read it. */
-function merged(byText: Matching, bySubject: Matching | null): Matching {
+function merged(byText: ShownPage, bySubject: ShownPage | null): ShownPage {
   if (bySubject === null || byText.jobs.length === 0) {
     return bySubject ?? byText;
   }
@@ -171,8 +164,6 @@ function merged(byText: Matching, bySubject: Matching | null): Matching {
   const jobs = new Map([...byText.jobs, ...bySubject.jobs].map(job => [keyText(job), job]));
   return { ...byText, jobs: [...jobs.values()], next: byText.next ?? bySubject.next };
 }
-
-type Matching = JobPage;
 
 const pageSize = 200;
 /**
@@ -182,12 +173,12 @@ const pageSize = 200;
 const maxSearches = 10;
 
 /** Collects up to `limit` matching jobs into one page. */
-async function jobsMatching(jobs: Jobs, filter: Selection, order: JobOrder, limit: number): Promise<Matching> {
-  const found: JobSnapshot[] = [];
-  let page: JobPage | undefined;
+async function jobsMatching(shown: ShownJobs, filter: Selection, order: JobOrder, limit: number): Promise<ShownPage> {
+  const found: ShownJob[] = [];
+  let page: ShownPage | undefined;
   for (let searches = 0; searches < maxSearches && found.length < limit && page?.next !== null;) {
     const cursor = page?.next;
-    page = await listSelected(jobs, filter, {
+    page = await shown.list(null, filter, {
       limit: Math.min(pageSize, limit - found.length),
       ...(order !== 'created' && { order }),
       ...(cursor !== undefined && { cursor }),

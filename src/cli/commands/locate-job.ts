@@ -1,5 +1,6 @@
+import type { ShownJob, ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { findByTypedId } from '../../core/input/search.ts';
-import type { JobFilter, JobSnapshot, Jobs } from '../../index.ts';
+import type { JobFilter } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
 import { shellQuote } from '../output/format.ts';
 import type { Invocation } from './command.ts';
@@ -9,9 +10,9 @@ import type { Invocation } from './command.ts';
  *
  * @throws CliError if the id exists in several scopes
  */
-export async function locateJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot | null> {
+export async function locateJob(shown: ShownJobs, id: string, scope: string | undefined): Promise<ShownJob | null> {
   const found = await findByTypedId(id, async exact => {
-    return (await jobs.admin.find(exact)).filter(job => scope === undefined || job.scope === scope);
+    return (await shown.find(exact)).filter(job => scope === undefined || job.scope === scope);
   });
   if (found.length > 1) {
     const scopes = found.map(job => `--scope ${shellQuote(job.scope)}`);
@@ -22,11 +23,11 @@ export async function locateJob(jobs: Jobs, id: string, scope: string | undefine
 }
 
 /** @throws CliError if the job doesn't exist */
-export async function requireJob(jobs: Jobs, id: string, scope: string | undefined): Promise<JobSnapshot> {
+export async function requireJob(shown: ShownJobs, id: string, scope: string | undefined): Promise<ShownJob> {
   if (id.trim() === '') {
     throw new CliError('NOT_FOUND', exitCodes.problemFound, 'The job ID is empty.');
   }
-  const job = await locateJob(jobs, id, scope);
+  const job = await locateJob(shown, id, scope);
   if (job === null) {
     throw new CliError(
       'NOT_FOUND',
@@ -43,12 +44,12 @@ export async function requireJob(jobs: Jobs, id: string, scope: string | undefin
  *
  * @throws CliError if the job doesn't exist, or its id exists in several scopes
  */
-export async function withBatch({ jobs, values }: Invocation, filter: JobFilter): Promise<JobFilter> {
+export async function withBatch({ shown, values }: Invocation, filter: JobFilter): Promise<JobFilter> {
   const typed = values.text('batch-of');
   if (typed === undefined) {
     return filter;
   }
 
-  const { scope, id } = await requireJob(jobs, typed, filter.scope);
+  const { scope, id } = await requireJob(shown, typed, filter.scope);
   return { ...filter, scope, batchOf: id };
 }

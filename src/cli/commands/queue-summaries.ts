@@ -1,4 +1,5 @@
-import type { Jobs, Lane, QueueLag, QueueSettings } from '../../index.ts';
+import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
+import type { Lane, QueueLag, QueueSettings } from '../../index.ts';
 import { formatDuration, formatNumber } from '../output/format.ts';
 import type { Cell, Column } from '../output/printer.ts';
 import { styled, type Span } from '../output/span.ts';
@@ -18,11 +19,11 @@ export interface QueueSummary {
 }
 
 /** The queues that have jobs or are paused or limited, highest lag first, and then the other ones of `idle`. */
-export async function queueSummaries(jobs: Jobs, idle: readonly string[] = []): Promise<QueueSummary[]> {
-  const lanes = await jobs.admin.lanes();
-  const lag = await jobs.admin.lag();
-  const settings = await jobs.queues.list();
-  const { details } = await jobs.admin.counts({ states: ['running'] });
+export async function queueSummaries(shown: ShownJobs, idle: readonly string[] = []): Promise<QueueSummary[]> {
+  const lanes = await shown.lanes();
+  const lag = await shown.lag();
+  const settings = await shown.queues();
+  const details = await shown.running();
   const changed = settings.filter(({ isPaused, maxRunning }) => isPaused || maxRunning !== null);
   const names = [...lag, ...lanes, ...details].map(({ queue }) => queue);
 
@@ -36,8 +37,8 @@ export async function queueSummaries(jobs: Jobs, idle: readonly string[] = []): 
 }
 
 /** The queues that active executors name. */
-export async function servedQueues(jobs: Jobs): Promise<string[]> {
-  return (await jobs.admin.executors()).flatMap(({ queues }) => queues ?? []).sort();
+export async function servedQueues(shown: ShownJobs): Promise<string[]> {
+  return (await shown.executors()).flatMap(({ queues }) => queues ?? []).sort();
 }
 
 function dueIn(lag: readonly QueueLag[], queue: string): Pick<QueueSummary, 'due' | 'hasMoreDue' | 'lagMs'> {

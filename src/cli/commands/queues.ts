@@ -15,8 +15,8 @@ const list: Command = {
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation, 'To change a queue, use `pause`, `resume` or `limit`.');
-    const { jobs, stdout, isJson, terminal } = invocation;
-    const queues = await queueSummaries(jobs, await servedQueues(jobs));
+    const { shown, stdout, isJson, terminal } = invocation;
+    const queues = await queueSummaries(shown, await servedQueues(shown));
     if (isJson) {
       stdout.json({ queues });
       return exitCodes.ok;
@@ -95,10 +95,10 @@ async function changeQueue(
   doneText: string,
   change: (options: { readonly actor: string }) => Promise<QueueLoad & void>,
 ) {
-  const { jobs, stdout, stderr, isJson, terminal } = invocation;
-  const summaries = await queueSummaries(jobs);
+  const { shown, stdout, stderr, isJson, terminal } = invocation;
+  const summaries = await queueSummaries(shown);
   const withJobs = summaries.filter(({ due, running, scheduled }) => due + running + scheduled > 0);
-  const inUse = [...withJobs.map(load => load.queue), ...(await servedQueues(jobs))];
+  const inUse = [...withJobs.map(load => load.queue), ...(await servedQueues(shown))];
   const known = [...inUse, ...summaries.map(load => load.queue)];
   const previewOutput = isJson ? stderr : stdout;
   previewOutput.line(databaseLabel(invocation), `: queue ${queue} ${previewText}.`);

@@ -1,12 +1,15 @@
+import type { ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { scheduleAmbiguities } from '../../core/input/schedule-advice.ts';
-import type { Jobs, RecurringControl, RecurringSnapshot } from '../../index.ts';
+import type { RecurringSnapshot } from '../../index.ts';
 import { CliError, exitCodes, usageError } from '../cli-error.ts';
+import type { JobRef, ScopedActions } from './actions.ts';
 import { confirm, type Impact } from './confirm.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { databaseLabel, formatCount, formatTime, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';
 import { rejectExtraArgs, singleArg, type Command } from './command.ts';
 import { nameOf, stateOf } from './job-table.ts';
+import { locateJob } from './locate-job.ts';
 
 const options = { scope: filterOptions.scope! };
 
@@ -18,14 +21,14 @@ const list: Command = {
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation, 'To change a recurring job, use `recurring pause`, `resume`, `run` or `remove`.');
-    const { jobs, values, stdout, isJson, terminal } = invocation;
-    const recurring = await allRecurring(jobs, values.text('scope'));
+    const { shown, values, stdout, isJson, terminal } = invocation;
+    const recurring = await allRecurring(shown, values.text('scope'));
     if (isJson) {
       stdout.json({ recurring });
       return exitCodes.ok;
     }
 
-    const executors = recurring.some(job => job.isDeclared) ? await jobs.admin.executors() : [];
+    const executors = recurring.some(job => job.isDeclared) ? await shown.executors() : [];
     const declaredIds = executors.flatMap(({ schedules = [] }) => schedules);
     stdout.line(databaseLabel(invocation), ` · ${formatCount(recurring.length, 'recurring job')}`);
     stdout.table(
@@ -68,7 +71,11 @@ interface Action {
   readonly impact: Impact;
   readonly previewText: string;
   readonly doneText: string;
-  readonly act: (recurring: RecurringControl, id: string, by: { readonly actor: string }) => Promise<unknown>;
+  readonly act: (
+    recurring: ScopedActions['recurring'],
+    id: string,
+    by: { readonly actor: string },
+  ) => Promise<boolean | JobRef | null>;
 }
 
 const actions: readonly Action[] = [
@@ -115,9 +122,9 @@ function commandFor({ name, summary, impact, previewText, doneText, act }: Actio
     examples: [`recurring ${name} nightly-report`],
     isReadOnly: false,
     run: async invocation => {
-      const { jobs, values, stdout, stderr, isJson, terminal } = invocation;
+      const { jobs, shown, values, stdout, stderr, isJson, terminal } = invocation;
       const { scope, id } = await requireRecurring(
-        jobs,
+        shown,
         singleArg(invocation, 'recurring job ID'),
         values.text('scope'),
       );
@@ -129,7 +136,11 @@ function commandFor({ name, summary, impact, previewText, doneText, act }: Actio
         throw notFound(id);
       }
       if (isJson) {
-        stdout.json({ id, scope, ...(typeof result === 'object' && { job: result }) });
+        stdout.json({
+          id,
+          scope,
+          ...(typeof result === 'object' && { job: await locateJob(shown, result.id, scope) }),
+        });
       } else {
         stdout.line(styled('green', '✓ '), `${id} ${doneText}.`);
       }
@@ -143,8 +154,8 @@ function commandFor({ name, summary, impact, previewText, doneText, act }: Actio
  *
  * @throws CliError if there is none, or several scopes have one
  */
-async function requireRecurring(jobs: Jobs, id: string, scope: string | undefined): Promise<RecurringSnapshot> {
-  const all = await allRecurring(jobs, scope);
+async function requireRecurring(shown: ShownJobs, id: string, scope: string | undefined): Promise<RecurringSnapshot> {
+  const all = await allRecurring(shown, scope);
   const [exact, ...others] = all.filter(job => job.id === id);
   const found = exact ?? all.find(job => job.isDeclared && job.id === `declared:${id}`);
   if (found === undefined) {
@@ -158,15 +169,11 @@ async function requireRecurring(jobs: Jobs, id: string, scope: string | undefine
   return found;
 }
 
-async function allRecurring(jobs: Jobs, scope: string | undefined): Promise<readonly RecurringSnapshot[]> {
-  if (scope !== undefined) {
-    return jobs.scope(scope).recurring.list();
-  }
-
+async function allRecurring(shown: ShownJobs, scope: string | undefined): Promise<readonly RecurringSnapshot[]> {
   const all: RecurringSnapshot[] = [];
   let cursor: string | null | undefined;
   while (cursor !== null) {
-    const page = await jobs.admin.recurring({ limit: 200, ...(cursor !== undefined && { cursor }) });
+    const page = await shown.recurring(scope ?? null, { limit: 200, ...(cursor !== undefined && { cursor }) });
     all.push(...page.recurring);
     cursor = page.next;
   }

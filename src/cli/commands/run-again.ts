@@ -1,8 +1,9 @@
-import type { JobSnapshot, RunAgainResult } from '../../index.ts';
+import type { ShownJob } from '../../admin/operator/shown/shown-to.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { databaseLabel, shellQuote } from '../output/format.ts';
 import { styled } from '../output/span.ts';
+import type { CopyResult } from './actions.ts';
 import { singleArg, type Command } from './command.ts';
 import { confirm } from './confirm.ts';
 import { requireJob } from './locate-job.ts';
@@ -19,8 +20,8 @@ export const runAgain: Command = {
   examples: ['run-again order-42:receipt', 'run-again order-42:receipt --copy-id ticket-981 --yes'],
   isReadOnly: false,
   run: async invocation => {
-    const { jobs, values, terminal, stdout, stderr, isJson } = invocation;
-    const job = await requireJob(jobs, singleArg(invocation, 'job ID'), values.text('scope'));
+    const { jobs, shown, values, terminal, stdout, stderr, isJson } = invocation;
+    const job = await requireJob(shown, singleArg(invocation, 'job ID'), values.text('scope'));
     const { scope, id, name, state } = job;
 
     const preview = isJson ? stderr : stdout;
@@ -41,7 +42,7 @@ export const runAgain: Command = {
   },
 };
 
-function resultText({ scope, recurringId }: JobSnapshot, { answer, copy, holder }: RunAgainResult): string {
+function resultText({ scope, recurringId }: ShownJob, { answer, copy, holder }: CopyResult): string {
   switch (answer) {
     case 'queued':
       return `will run again as ${copy.id}`;

@@ -2,8 +2,7 @@ import fs from 'node:fs';
 import { stringifyJson } from '../../core/input/parse-json.ts';
 import { nextRound } from '../../core/internal-api/keys.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
-import { redacted } from '../../admin/operator/redaction/secrets.ts';
-import { SignalRefusedError, type JobDetails } from '../../index.ts';
+import { SignalRefusedError } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';
 import { readText } from '../options/read-text.ts';
@@ -50,8 +49,7 @@ export const signal: Command = {
         changeOne: (jobs, found, { actor }) =>
           jobs.sendSignal(found, name, { value, actor, ...{ [nextRound]: true } }).catch(answerOf),
         resultTexts,
-        // Only a custom `redact` function reads the job.
-        valueText: job => redacted(stringifyJson(value), 'secrets', job as JobDetails).text,
+        valueText: job => invocation.shown.stepValue(job, name, stringifyJson(value)),
       },
       () => confirm(invocation, 'one'),
     );

@@ -23,13 +23,13 @@ export const status: Command = {
   isReadOnly: true,
   run: async invocation => {
     rejectExtraArgs(invocation);
-    const { jobs, values, terminal } = invocation;
+    const { shown, values, terminal } = invocation;
     // Query this first: it throws if the tables are missing, which has its own exit code.
-    const queues = await queueSummaries(jobs);
+    const queues = await queueSummaries(shown);
     const failedSince = parseTime('since', values.text('since') ?? '1d', terminal.now());
-    const overview = await invocation.shown.overview({ failedSince });
+    const overview = await shown.overview({ failedSince });
     const { inbox, hasTimedOut } = await inboxReport(invocation, {}, maxGroups);
-    const held = await invocation.shown.messages().heldKeysOf(heldKeysIn(overview.problems), maxGroups);
+    const held = await shown.messages().heldKeysOf(heldKeysIn(overview.problems), maxGroups);
     const isHealthy = overview.problems.length === 0;
 
     if (invocation.isJson) {
@@ -58,13 +58,13 @@ export const status: Command = {
   },
 };
 
-async function jsonReport({ jobs, shown }: Invocation, { problems }: Overview, queues: readonly QueueSummary[]) {
+async function jsonReport({ shown }: Invocation, { problems }: Overview, queues: readonly QueueSummary[]) {
   const failed = problems.find(problem => problem.code === 'jobs_failed');
 
   return {
-    health: await jobs.health(),
+    health: await shown.health(),
     queues,
-    unknown: await jobs.admin.unknown(),
+    unknown: await shown.unserved(),
     failed: failed?.groups ?? [],
     hasMoreFailed: failed?.isMore ?? false,
     outbox: await shown.messages().outboxCounts(),

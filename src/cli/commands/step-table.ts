@@ -7,34 +7,29 @@ import {
 } from '../../admin/operator/step-labels.ts';
 import { duration } from '../../admin/operator/format.ts';
 import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../admin/operator/queries/job.ts';
-import type { StepRedactor } from '../../admin/operator/redaction/values.ts';
-import type { JobKey, JobSnapshot, TimelineEntry } from '../../index.ts';
+import type { ShownJob, ShownStep } from '../../admin/operator/shown/shown-to.ts';
+import { errorSummary } from '../../core/input/error-summary.ts';
+import type { JobKey } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
-import { errorLine } from '../output/masking.ts';
 import { styled, truncateTo } from '../output/span.ts';
 import type { Invocation } from './command.ts';
 
 /** Prints a job's newest steps, oldest first, with the start of each value. */
-export function printSteps(
-  { stdout, terminal }: Invocation,
-  owner: JobSnapshot,
-  steps: readonly TimelineEntry[],
-  redactor: StepRedactor,
-): void {
+export function printSteps({ stdout, terminal }: Invocation, owner: ShownJob, steps: readonly ShownStep[]): void {
   const now = terminal.now();
   const shown = steps.slice(-stepsPerPage);
 
   stdout.table(
     ['STEP', 'KIND', 'STATE', 'STARTED', 'DURATION', 'ATTEMPTS', 'DEADLINE', 'VALUE'].map(title => ({ title })),
     shown.map(step => [
-      redactor.name(step.name),
+      step.name,
       kindText(step),
       stepStateText(step),
       formatTime(step.startedAt, now),
       step.endedAt === null ? '' : duration(stepDurationMs(step)!),
       step.attempts > 0 ? formatNumber(step.attempts) : '',
       formatTime(step.deadline, now),
-      [stepProgressText(step), step.counts === null && previewOf(step, redactor)].filter(Boolean).join(': '),
+      [stepProgressText(step), step.counts === null && previewOf(step)].filter(Boolean).join(': '),
     ]),
   );
   if (shown.length < steps.length) {
@@ -43,21 +38,18 @@ export function printSteps(
   }
   for (const { name, error, state } of shown.filter(step => step.error !== null)) {
     stdout.line(
-      styled(
-        'dim',
-        `ERROR OF STEP ${redactor.name(name)}${state === 'failed' ? ' (stored: only --redo runs it again)' : ''}`,
-      ),
+      styled('dim', `ERROR OF STEP ${name}${state === 'failed' ? ' (stored: only --redo runs it again)' : ''}`),
     );
-    stdout.text(errorLine(redactor.text(error!)), '  ');
+    stdout.text(errorSummary(error!), '  ');
   }
   const caught = steps.findLast(({ state }) => state === 'failed');
   if (caught && owner.state === 'failed') {
-    stdout.line(`To redo the step, run: retry --redo=${shellQuote(redactor.name(caught.name))} ${jobArgs(owner)}`);
+    stdout.line(`To redo the step, run: retry --redo=${shellQuote(caught.name)} ${jobArgs(owner)}`);
     stdout.line(compensationWarning);
   }
   const signal = steps.findLast(({ kind, status }) => kind === 'signal' && status === 'open');
   if (signal && owner.finishedAt === null) {
-    stdout.line(`To send the signal, run: signal ${jobArgs(owner, redactor.name(signal.name))} [JSON]`);
+    stdout.line(`To send the signal, run: signal ${jobArgs(owner, signal.name)} [JSON]`);
   }
   if (failedBatchOf(owner, steps) !== undefined) {
     stdout.line(`Before you retry this job, retry its failed members: retry ${batchArgs(owner)}`);
@@ -77,10 +69,10 @@ function jobArgs({ scope, id }: JobKey, ...others: readonly string[]): string {
 
 const maxPreviewWidth = 80;
 
-function previewOf(step: TimelineEntry, redactor: StepRedactor): string {
-  return (step.valueText?.length ?? 0) > maxListedValueLength
+function previewOf(step: ShownStep): string {
+  return step.valueLength > maxListedValueLength
     ? '(large: use --json)'
-    : truncateTo(redactor.value(step) ?? '', maxPreviewWidth);
+    : truncateTo(step.valueText ?? '', maxPreviewWidth);
 }
 
 /** The options that select the members of a job's batches, for a command that the user may copy. */

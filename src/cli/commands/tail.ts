@@ -1,9 +1,10 @@
+import type { ShownAuditEntry, ShownJob } from '../../admin/operator/shown/shown-to.ts';
+import { errorSummary } from '../../core/input/error-summary.ts';
 import { asDate } from '../../core/input/instant.ts';
-import type { AuditEntry, JobFilter, JobSnapshot, PageOptions } from '../../index.ts';
+import type { JobFilter, PageOptions } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions, areAllFinished, explainExactNames, jobFilterOf } from '../options/job-filter.ts';
 import { databaseLabel, formatTime } from '../output/format.ts';
-import { maskedAuditEntry, errorLine, maskedJob } from '../output/masking.ts';
 import { styled, type Span } from '../output/span.ts';
 import { rejectExtraArgs, type Command, type Invocation } from './command.ts';
 import { nameOf, stateOf } from './job-table.ts';
@@ -60,8 +61,8 @@ export const tail: Command = {
 };
 
 type TailEvent = { readonly key: string; readonly at: Date } & (
-  | { readonly event: 'created' | 'ended'; readonly job: JobSnapshot }
-  | { readonly event: 'done'; readonly entry: AuditEntry }
+  | { readonly event: 'created' | 'ended'; readonly job: ShownJob }
+  | { readonly event: 'done'; readonly entry: ShownAuditEntry }
 );
 
 interface EventList {
@@ -72,7 +73,7 @@ interface EventList {
 }
 
 /** Reads one list for each kind of event that the filter allows: created jobs, finished jobs and audit entries. */
-async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date): Promise<readonly EventList[]> {
+async function eventsSince({ shown }: Invocation, filter: JobFilter, from: Date): Promise<readonly EventList[]> {
   const { states, scope, ...others } = filter;
   const hasJobFilter = states !== undefined || Object.keys(others).length > 0;
   const hasEnded = states === undefined || states.some(state => areAllFinished([state]));
@@ -82,7 +83,7 @@ async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date):
     const created = { ...filter, createdFrom: from };
     lists.push(
       await readPages(
-        page => jobs.admin.list(created, page),
+        page => shown.list(null, created, page),
         page => page.jobs.map(job => jobEvent('created', job, job.createdAt)),
       ),
     );
@@ -91,7 +92,7 @@ async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date):
     const ended = { ...withFinishedStates(filter), finishedFrom: from };
     lists.push(
       await readPages(
-        page => jobs.admin.list(ended, { ...page, order: 'ended' }),
+        page => shown.list(null, ended, { ...page, order: 'ended' }),
         page => page.jobs.map(job => jobEvent('ended', job, job.finishedAt!)),
       ),
     );
@@ -99,9 +100,8 @@ async function eventsSince({ jobs }: Invocation, filter: JobFilter, from: Date):
   if (!hasJobFilter) {
     lists.push(
       await readPages(
-        page => jobs.admin.audit({ from, ...(scope !== undefined && { scope }) }, page),
-        page =>
-          page.entries.map(maskedAuditEntry).map(entry => ({ event: 'done', key: entry.id, at: entry.at, entry })),
+        page => shown.audit({ from, ...(scope !== undefined && { scope }) }, page),
+        page => page.entries.map(entry => ({ event: 'done', key: entry.id, at: entry.at, entry })),
       ),
     );
   }
@@ -136,8 +136,8 @@ function withFinishedStates({ states, ...others }: JobFilter): JobFilter {
   return finished === undefined ? others : { ...others, states: finished };
 }
 
-function jobEvent(event: 'created' | 'ended', job: JobSnapshot, at: Date): TailEvent {
-  return { event, key: JSON.stringify([event, job.scope, job.id, at]), at, job: maskedJob(job) };
+function jobEvent(event: 'created' | 'ended', job: ShownJob, at: Date): TailEvent {
+  return { event, key: JSON.stringify([event, job.scope, job.id, at]), at, job };
 }
 
 function printEvent({ stdout, isJson }: Invocation, tailEvent: TailEvent, now: number): void {
@@ -158,7 +158,7 @@ function formatEvent(tailEvent: TailEvent): readonly Span[] {
 
   const { event, job } = tailEvent;
   const scope = job.scope === '' ? '' : ` (${job.scope})`;
-  const error = job.state === 'succeeded' || event === 'created' ? '' : `  ${errorLine(job.lastError)}`;
+  const error = job.state === 'succeeded' || event === 'created' ? '' : `  ${errorSummary(job.lastError ?? '')}`;
   return [event === 'created' ? 'new' : stateOf(job.state), `  ${nameOf(job)}  ${job.id}${scope}${error}`];
 }
 

@@ -15,8 +15,8 @@ const cancelWorkflow: Command = {
   examples: ['cancel-workflow import-7'],
   isReadOnly: false,
   run: async invocation => {
-    const { jobs, values, terminal, stdout, isJson } = invocation;
-    const { scope, id } = await requireJob(jobs, singleArg(invocation, 'job ID'), values.text('scope'));
+    const { jobs, shown, values, terminal, stdout, isJson } = invocation;
+    const { scope, id } = await requireJob(shown, singleArg(invocation, 'job ID'), values.text('scope'));
     invocation.stderr.line(
       databaseLabel(invocation),
       `: ${id} and every unfinished job in its batches, at any depth, would be cancelled.`,

@@ -17,9 +17,9 @@ interface Table {
 export const supportedServer: Check = {
   name: 'version and settings of the server',
   on: 'mysql',
-  run: async ({ jobs }) => {
+  run: async ({ shown }) => {
     // The other checks report other errors, such as missing tables.
-    const error: unknown = await jobs.admin.executors().catch((thrown: unknown) => thrown);
+    const error: unknown = await shown.executors().catch((thrown: unknown) => thrown);
 
     return error instanceof UnsupportedDatabaseError ? [{ level: 'broken', problem: error.message }] : [];
   },

@@ -113,8 +113,8 @@ export const connections: Check = {
   },
 };
 
-async function maxConnectionsOf({ jobs }: Invocation): Promise<number> {
-  const executors = await jobs.admin.executors();
+async function maxConnectionsOf({ shown }: Invocation): Promise<number> {
+  const executors = await shown.executors();
   return executors.reduce((sum, { concurrency }) => sum + (concurrency ?? defaultConcurrency) + extraConnections, 0);
 }
 

@@ -5,8 +5,8 @@ import type { Check, Finding } from './check.ts';
 
 export const unhandledJobs: Check = {
   name: 'somebody runs each job',
-  run: async ({ jobs }) => {
-    const unknown = await jobs.admin.unknown();
+  run: async ({ shown }) => {
+    const unknown = await shown.unserved();
 
     return unknown.map((lane): Finding => {
       const { queue, queued, isMore, schedules = 0, isRefused } = lane;
@@ -32,9 +32,9 @@ export const unhandledJobs: Check = {
 
 export const expiredLeases: Check = {
   name: 'executors are alive',
-  run: async ({ jobs, terminal }) => {
+  run: async ({ shown, terminal }) => {
     const now = terminal.now();
-    const expired = (await jobs.admin.executors()).filter(
+    const expired = (await shown.executors()).filter(
       ({ leaseUntil }) => leaseUntil !== null && leaseUntil.getTime() < now,
     );
 

@@ -2,6 +2,7 @@ import { activeExecutors } from '../../../core/internal-api/keys.ts';
 import type {
   ExecutorProblem,
   ExecutorSnapshot,
+  Health,
   LimitControl,
   Overview,
   OverviewOptions,
@@ -32,11 +33,13 @@ export function monitoringReads(source: Source) {
     executors: async (options?: { readonly all?: boolean }) => {
       return (await admin().executors(options)).map(executor => shownExecutor(reader, executor));
     },
-    /** The jobs and schedules that none of these active executors handles. */
-    unserved: (executors: readonly ExecutorSnapshot[]) => {
+    /** The jobs and schedules that none of the active executors handles. Passing these saves a statement. */
+    unserved: (executors?: readonly ExecutorSnapshot[]) => {
       const unknown: (read: object) => Promise<UnknownJobs[]> = admin().unknown.bind(admin());
       return unknown({ [activeExecutors]: executors });
     },
+    health: async () => shownHealth(reader, await source.allScopes().health()),
+    lag: () => admin().lag(),
     lanes: () => admin().lanes(),
     running: async () => (await admin().counts({ states: ['running'] })).details,
     statistics: () => admin().statistics(),
@@ -110,7 +113,22 @@ async function shownTrouble(source: Source, problem: Exclude<Problem, { code: 'k
   }
 }
 
-function shownExecutor(reader: Reader, executor: ExecutorSnapshot): Shown<ExecutorSnapshot> {
+/** Only a failed check of the storage quotes an error. The texts of the other checks are fixed. */
+function shownHealth(reader: Reader, health: Health): Shown<Health> {
+  const { storage, executors } = health.checks;
+  const problem = storage.problem && plainMask(reader).error(storage.problem);
+  const active = executors.active.map(executor => shownExecutor(reader, executor));
+
+  return asShown({
+    ...health,
+    checks: { ...health.checks, storage: { ...storage, problem }, executors: { ...executors, active } },
+  });
+}
+
+function shownExecutor<Executor extends Pick<ExecutorSnapshot, 'problems'>>(
+  reader: Reader,
+  executor: Executor,
+): Shown<Executor> {
   const problems = executor.problems?.map(problem => shownProblem(reader, problem));
   return asShown({ ...executor, ...(problems && { problems }) });
 }

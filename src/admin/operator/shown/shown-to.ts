@@ -48,6 +48,11 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
       const job = await source.in(scope).get(id, { payload: true });
       return job && shownDetails(job, maskOf(reader, job));
     },
+    /** Masks JSON as the value of the job's step `name`, such as a signal that was just sent. */
+    stepValue: async ({ scope, id }: JobKey, name: string, json: string) => {
+      const job = await source.in(scope).get(id, { payload: true });
+      return (job && maskOf(reader, job).value(json, name)) ?? '"‹hidden value›"';
+    },
     report: (key: JobKey, options?: ReportOptions) => jobReport(source, key, options),
     /** The jobs with this id in all of the reader's scopes, newest first. */
     find: async (id: string) => {
