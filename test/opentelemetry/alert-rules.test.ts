@@ -239,8 +239,8 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
         expect(scrapes.fired()).toEqual([]);
       });
 
-      test('an outage of a minute', async () => {
-        await minutes(14, minute => sendMails(5, minute === 3 ? fail : undefined));
+      test('an outage of two minutes', async () => {
+        await minutes(11, minute => sendMails(2, minute === 2 || minute === 3 ? fail : undefined));
 
         expect(scrapes.fired()).toEqual([]);
       });

@@ -45,10 +45,12 @@ forEachDriver(driver => {
     await dropOrm(orm);
     passedMs += 30_000;
     // A stopped source is reported one last time, which would reach the next test.
-    expect(await scrape()).not.toMatch(/storage_down.* 1$/m);
+    const last = await scrape();
     metrics.disable();
     jest.restoreAllMocks();
     server.close();
+
+    expect(last).not.toMatch(/storage_down.* 1$/m);
   });
 
   const submit = (length: number) => jobs.submit(Array.from({ length }, () => charge.create(null)));
