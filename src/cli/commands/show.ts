@@ -1,4 +1,4 @@
-import { executorLabel } from '../../admin/operator/queries/job-log.ts';
+import { executorLabel } from '../../admin/operator/executor-label.ts';
 import { suspensionNote } from '../../admin/operator/queries/job.ts';
 import { indentedWithin } from '../../admin/operator/redaction/json-text.ts';
 import type { JobReport, ShownDetails, ShownFamily, ShownLog } from '../../admin/operator/shown/shown-to.ts';

@@ -2,7 +2,7 @@ import type { Dedupe, JobFailure } from '../../../index.ts';
 import { html, untrustedText, type Content, type Html } from '../../html.ts';
 import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
-import { executorLabel } from '../../../admin/operator/queries/job-log.ts';
+import { executorLabel } from '../../../admin/operator/executor-label.ts';
 import { usedAttempts } from '../../../admin/operator/queries/job.ts';
 import { compacted, indented } from '../../../admin/operator/redaction/json-text.ts';
 import {
