@@ -14,6 +14,7 @@ import { errorKind } from '../core/input/error-kind.ts';
 import { groupPattern } from '../core/input/error-pattern.ts';
 import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
 import { failureReasons, type FailureReason } from '../core/job/states.ts';
+import { nextTurn } from '../core/loops/waiting.ts';
 
 /**
  * Dead letters (permanently failed jobs) with the same definition and failure reason, whose errors differ only in
@@ -86,7 +87,14 @@ export async function groupsOf(store: JobLister, filter: JobFilter, newest: numb
   const { jobs, next, searchedTo } = await store.searchBriefly(filter, request);
   const end = next === null ? null : (searchedTo ?? next.at);
 
-  return Object.freeze({ groups: grouped(jobs, groupPattern, hashOf), searchedTo: end === null ? null : dateOf(end) });
+  // If every error has its own text, their patterns take long enough to stall an executor in the same process.
+  const patternOf = memoized(groupPattern);
+  for (const [index, job] of jobs.entries()) {
+    patternOf(errorOf(job) ?? '');
+    if (index % 1000 === 999) await nextTurn();
+  }
+
+  return Object.freeze({ groups: grouped(jobs, patternOf, hashOf), searchedTo: end === null ? null : dateOf(end) });
 }
 
 /**
@@ -96,7 +104,7 @@ export async function groupsOf(store: JobLister, filter: JobFilter, newest: numb
 export function groupsByKind(groups: readonly DeadLetterGroup[]): readonly DeadLetterGroup[] {
   const jobs = groups.flatMap(group => group.members!).sort((a, b) => +b.finishedAt! - +a.finishedAt!);
 
-  return grouped(jobs, kindOf, kind => kind && kindPrefix + kind)
+  return grouped(jobs, memoized(kindOf), kind => kind && kindPrefix + kind)
     .map(group => ({ ...group, examples: [] }))
     .sort((a, b) => b.count - a.count || +b.last - +a.last || compareTexts(a.id, b.id));
 }
@@ -112,8 +120,7 @@ function grouped(
   patternOf: (error: string) => string,
   idPartOf: (pattern: string | null) => string | null,
 ): readonly DeadLetterGroup[] {
-  const known = memoized(patternOf);
-  const patternIn = (job: BriefJob, error = errorOf(job)) => (error === null ? null : known(error));
+  const patternIn = (job: BriefJob, error = errorOf(job)) => (error === null ? null : patternOf(error));
   const byTraits = Map.groupBy(jobs, job => {
     return JSON.stringify([job.state, job.name, job.version, job.failureReason, patternIn(job)]);
   });

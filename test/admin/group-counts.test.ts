@@ -1,12 +1,13 @@
 import { describe, expect, test } from '@jest/globals';
 import { scopeHash } from '../../src/core/job/option-checks.ts';
 import type { Jobs } from '../../src/index.ts';
+import { MemoryJobs } from '../../src/memory/memory-jobs.ts';
 import { insertMany } from '../adapter/store/many-jobs.ts';
-import { useJobs } from '../support/builders.ts';
+import { someSubmissions, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { executeStandardSql } from '../support/standard-sql.ts';
 
-async function listed({ deadLetters }: Jobs, group: string, limit: number): Promise<string[]> {
+async function listed({ deadLetters }: Pick<Jobs, 'deadLetters'>, group: string, limit: number): Promise<string[]> {
   const ids = [];
   for (let cursor: string | null | undefined; cursor !== null;) {
     const page = await deadLetters.list({ group }, { order: 'ended', limit, cursor });
@@ -17,6 +18,23 @@ async function listed({ deadLetters }: Jobs, group: string, limit: number): Prom
 
   return ids;
 }
+
+test('the memory store counts a group behind thousands of other failures', async () => {
+  const jobs = new MemoryJobs();
+  await jobs.store.register({ id: 'e', name: 'e', host: 'h', leaseUntil: null, metadata: {} });
+  const submissions = someSubmissions(1910);
+  await jobs.submit(submissions);
+  for (const [index, submission] of submissions.entries()) {
+    const attempt = (await jobs.store.tryStart(submission, 'e'))!;
+    const error = `code ${index < 10 ? 43 : index < 1310 ? 51 : 96} for order ${index}`;
+    await jobs.store.settle([{ ...attempt, progress: null, outcome: 'failed', failureReason: 'timeout', error }]);
+  }
+
+  const { groups } = await jobs.deadLetters.groups();
+
+  expect(groups.map(({ count }) => count)).toEqual([1300, 600, 10]);
+  expect(await listed(jobs, groups[2]!.id, 7)).toHaveLength(10);
+});
 
 forEachDriver(driver => {
   const on = useJobs(driver);
