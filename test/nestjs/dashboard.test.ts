@@ -112,14 +112,14 @@ test('only a user with `mayRunAgain` runs a job again, and its handler gets the 
   const jobs = app.get(Jobs);
   const { job } = await jobs.submit(charge.create({ orderId: '' }, { maxAttempts: 1 }));
   await jobs.cancel(job.id);
-  const copy = '3f2b8c1e-7a4d-4e9b-8c55-0d6f1a2b3c4d';
-  const form = Object.entries({ action: 'run-again', copy, force: 'yes' });
+  const form = Object.entries({ action: 'run-again', force: 'yes' });
 
   expect((await ask(`admin/jobs?page=job&id=${job.id}`, form, 'ann')).status).toBe(403);
   expect((await ask(`admin/jobs?page=job&id=${job.id}`, form, 'bob')).status).toBe(303);
 
   await testJobs(jobs).drain({ handlers: handlersOf(app) });
-  expect(await jobs.get(copy)).toMatchObject({ changedBy: 'bob', lastErrorMessage: 'Error: the bank is closed' });
+  const [copy] = (await jobs.admin.list({ states: ['failed'] })).jobs;
+  expect(copy).toMatchObject({ changedBy: 'bob', lastErrorMessage: 'Error: the bank is closed' });
   await app.close();
 });
 

@@ -22,7 +22,7 @@ const pollMs = 50;
  * The fields that describe the state in which a page was rendered. They are no part of a form's identity, because Back
  * renders the page again, in the state that the first submission has left.
  */
-const stateFields = ['revision', 'step', 'since', 'until', 'most', 'count', 'next', 'told'];
+const stateFields = ['revision', 'stoppedAt', 'step', 'since', 'until', 'most', 'count', 'next', 'told'];
 
 /** Identifies a submission by its page's request id, its URL and what the user has chosen or typed. */
 export function submissionId({ requestId, formFields }: Access, query: URLSearchParams, form: URLSearchParams): string {
