@@ -62,7 +62,7 @@ forEachDriver(driver => {
         return textOf((await new Visitor(on, { redact }).get(page)).text);
       };
 
-      expect(await shownWith('all')).toContain('Result "‹hidden result›"');
+      expect(await shownWith('all')).toContain('result, log and error messages require the permission');
       expect(await shownWith('none')).toMatch(/tok-abcd.*key sk-12345678/);
       expect(await shownWith(path => path === '/total')).toContain('"total": "‹hidden /total›"');
       expect((await visitor.get(page, { ...everything, scopes: ['globex'] })).status).toBe(404);

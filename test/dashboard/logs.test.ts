@@ -67,7 +67,7 @@ test("lines are never searched, and `redact: 'all'` hides them", async () => {
   await run('needle');
   const { text } = await new Visitor(on, { redact: 'all' }).get(page);
 
-  expect(text).toContain('hides the job’s log');
+  expect(text).toContain('mayReadPayloads');
   expect(text).not.toContain('needle');
   expect((await on.jobs.admin.list({ text: 'needle' })).jobs).toEqual([]);
 });

@@ -63,6 +63,9 @@ forEachDriver(driver => {
     test("gets an error's class and code, and none of the application's links", async () => {
       await failed({ city: 'Lisbon' }, 'TypeError: connect ECONNREFUSED in Lisbon');
 
+      // Fills the cache of masked rows.
+      await visitor.get({ page: 'jobs' });
+
       for (const query of [jobPage, { page: 'jobs' }]) {
         const { text } = await visitor.get(query, restricted);
         expect(text).toContain('TypeError (ECONNREFUSED)');

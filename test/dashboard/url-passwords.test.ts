@@ -136,7 +136,7 @@ describe('of a job', () => {
     await on.jobs.executor({ lease: false, handlers: [handler] }).runUntilIdle();
 
     const outputs: string[] = [];
-    for (const query of ['', 'page=failed', 'page=jobs&text=db/shop', 'page=job&id=failed', 'page=job&id=done']) {
+    for (const query of ['', 'page=failed', 'page=jobs&text=reach', 'page=job&id=failed', 'page=job&id=done']) {
       outputs.push((await visitor.get(Object.fromEntries(new URLSearchParams(query)))).text);
     }
     for (const command of ['show failed', 'show done', 'list --json', 'status --json']) {

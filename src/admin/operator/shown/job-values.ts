@@ -19,8 +19,36 @@ export type ShownStep = Shown<
 
 /** Masks the rows of a list, each by its own payloads. It reads only those of the jobs that have a text. */
 export async function shownJobs(source: Source, jobs: readonly JobSnapshot[]): Promise<ShownJob[]> {
-  const maskFor = await masksOf(source, jobs.filter(hasText));
-  return jobs.map(job => shownJob(job, maskFor(job)));
+  const cache = cacheFor(source);
+  const rows = jobs.map(job => {
+    const key = hasText(job) ? JSON.stringify(job) : '';
+    return { job, key, known: cache.get(key) };
+  });
+  const unknown = rows.filter(({ key, known }) => key !== '' && known === undefined).map(({ job }) => job);
+  const maskFor = await masksOf(source, unknown);
+
+  return rows.map(({ job, key, known }) => {
+    const how = maskFor(job);
+    const shown = known ?? shownJob(job, how);
+    if (key !== '' && !how.isRestricted) cache.set(key, shown);
+    if (cache.size > maxCached) cache.delete(cache.keys().next().value!);
+    return shown;
+  });
+}
+
+const maxCached = 1000;
+const caches = new WeakMap<object, Map<string, ShownJob>>();
+
+/**
+ * An open list refreshes every few seconds, so a masked row is kept until the job's next revision. Only rows of the
+ * default rule are, because a `redact` function may depend on the current user.
+ */
+function cacheFor(source: Source): Map<string, ShownJob> {
+  const { redact, mayReadPayloads } = source.reader;
+  const owner = redact === 'secrets' && mayReadPayloads ? source.unfiltered() : {};
+  caches.set(owner, caches.get(owner) ?? new Map());
+
+  return caches.get(owner)!;
 }
 
 function hasText(job: JobSnapshot): boolean {
