@@ -184,6 +184,7 @@ test.each([
   [['retry', '--state', 'failed', '--yes'], 'add `--attempts new`, or `--attempts remaining`'],
   [['retry', 'a', '--attempts', '3'], 'Use one of: new, remaining.'],
   [['retry', 'a', '--attempts', 'remaining', '--redo', 'charge'], 'only with new attempts'],
+  [['cancel', '--subject', 'reset:‹hidden›', '--yes'], 'has a masked value'],
   [['resurrect', 'a'], 'was removed. Use `retry --attempts new`'],
   [['reschedule', 'report', '--at', 'tomorrow', '9am', '--yes'], 'in quotes: --at "tomorrow 9am"'],
   [['reschedule', '--at', '9:30', 'pm', 'report', '--yes'], 'in quotes: --at "9:30 pm"'],

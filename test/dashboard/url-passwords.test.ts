@@ -165,11 +165,13 @@ describe('of a job', () => {
     expect(outputs.filter(output => output.includes('QXZJ') || !output.includes('‹hidden'))).toEqual([]);
   });
 
-  test('a script still reads the subject, keys and metadata as stored', async () => {
+  test('--json masks the subject, keys and metadata too', async () => {
     const fields = { subject: 'password-reset:42', dedupe: { key: 'token:42' }, metadata: { cardId: '42', url } };
     await on.jobs.submit(sync.create({ url }, fields));
 
-    expect(JSON.parse((await new Operator(on).types('list', '--json')).out)).toMatchObject({ jobs: [fields] });
+    expect(JSON.parse((await new Operator(on).types('list', '--json')).out)).toMatchObject({
+      jobs: [{ subject: 'password-reset:‹hidden›', dedupe: { key: 'token:‹hidden›' }, metadata: { url: '‹hidden›' } }],
+    });
   });
 
   test('a search does not find the password', async () => {

@@ -26,6 +26,12 @@ export function parse(argv: readonly string[], commands: readonly Command[]): Pa
       Object.entries(known).map(([name, { value }]) => [name, { type: value === undefined ? 'boolean' : 'string' }]),
     ),
   });
+  // A script that passes on a masked subject or key would select nothing, or send the placeholder, and still succeed.
+  const masked = argv.find(arg => arg.includes('‹hidden'));
+  if (masked !== undefined) {
+    throw usageError(`"${masked}" has a masked value. Pass the stored one, which \`jobs.admin\` returns.`);
+  }
+
   const args = tokens.flatMap(token => (token.kind === 'positional' ? [token.value] : []));
   const command = commandOf(args, commands);
   const accepted = command === null ? commonOptions : { ...commonOptions, ...command.options };

@@ -176,7 +176,7 @@ forEachDriver(driver => {
   test('the command line keeps the order with a --limit above 1,000', async () => {
     await someEntries(1020);
 
-    await operator.types('retry', '--state', 'cancelled', '--limit', '1020', '--yes');
+    await operator.types('retry', '--attempts=new', '--state', 'cancelled', '--limit', '1020', '--yes');
 
     expect(requeued).toEqual(idsUpTo(1020));
   });
@@ -202,7 +202,7 @@ forEachDriver(driver => {
   test('the command line previews and retries the oldest jobs up to --limit', async () => {
     await someEntries(5);
 
-    const { out } = await operator.types('retry', '--state', 'cancelled', '--limit', '2', '--yes');
+    const { out } = await operator.types('retry', '--attempts=new', '--state', 'cancelled', '--limit', '2', '--yes');
 
     expect(out.match(/job-\d/g)).toEqual(idsUpTo(2));
     expect(requeued).toEqual(idsUpTo(2));

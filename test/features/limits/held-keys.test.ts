@@ -243,7 +243,7 @@ forEachDriver(driver => {
   test('the command line shows a held key, and skips its holder', () =>
     whileHeld(async () => {
       expect((await operator.types('status')).out).toMatch(
-        /ordered key a +since .*, 2 jobs waiting +→ show a1\n.*→ resurrect a1\n.*→ cancel a1/,
+        /ordered key a +since .*, 2 jobs waiting +→ show a1\n.*→ retry a1\n.*→ cancel a1/,
       );
 
       expect(await operator.types('cancel', 'a1', '--yes', '--database', 'shop')).toMatchObject({
