@@ -12,7 +12,7 @@ import {
   type Lane,
   type StateCounts,
 } from '../core/contracts/job-queries.ts';
-import type { RequestRecords } from '../core/contracts/request-records.ts';
+import type { RequestRecords } from '../core/internal-api/request-records.ts';
 import type { Statistics } from '../core/contracts/statistics-queries.ts';
 import type { Store } from '../core/contracts/store.ts';
 import { activeExecutors } from '../core/internal-api/keys.ts';

@@ -5,7 +5,7 @@ import type { EventEmitter } from '../core/events/event-stream.ts';
 import type { DatabaseWatch, MessagingProblems } from '../core/events/problems.ts';
 import type { Store } from '../core/contracts/store.ts';
 import type { RecurringStore } from '../core/contracts/recurring-store.ts';
-import type { RequestRecords } from '../core/contracts/request-records.ts';
+import type { RequestRecords } from '../core/internal-api/request-records.ts';
 import type { LimitKeyStore } from '../core/contracts/limits.ts';
 import type { KeylessEntity } from '../core/job/missing-id.ts';
 

@@ -1,7 +1,7 @@
 import type { Clock, Micros } from '../../core/basics/clock.ts';
 import type { AttemptRef } from '../../core/contracts/attempt.ts';
 import type { ClaimKeyAnswer, IdempotencyStore } from '../../core/contracts/idempotency-store.ts';
-import type { RequestRecords } from '../../core/contracts/request-records.ts';
+import type { RequestRecords } from '../../core/internal-api/request-records.ts';
 import { scopeHash, uniqueHash } from '../../core/job/option-checks.ts';
 import {
   claimKey,

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { setTimeout as delay } from 'node:timers/promises';
-import type { Clock, Micros } from '../../core/basics/clock.ts';
-import type { RequestRecords } from '../../core/contracts/request-records.ts';
+import type { RequestRecords } from '../../core/internal-api/request-records.ts';
+import { sleep } from '../../core/loops/waiting.ts';
+import type { Clock, Micros } from '../../index.ts';
 import type { Access } from '../access/access.ts';
 import type { Outcome } from '../actions/action.ts';
 
@@ -75,7 +75,7 @@ export class FormSubmission {
       if (!isRunning || this.#clock.now() - record.at > maxWaitMs * 1000 || performance.now() > deadline) {
         return record;
       }
-      await delay(pollMs);
+      await sleep(pollMs, new AbortController().signal);
     }
   }
 }
