@@ -142,7 +142,7 @@ function findingsOf(problem: Problem, now: number): Finding[] {
     case 'messages_stuck': {
       const messages = formatCount(problem.count, 'received message', problem.isMore);
       const detail = `failing, not redelivered, or no consumer of its source replays it: ${problem.consumers.join(', ')}`;
-      return [[`${messages} ${problem.count === 1 ? 'is' : 'are'} stuck`, detail, '→ messages']];
+      return [[`${messages} ${problem.count === 1 && !problem.isMore ? 'is' : 'are'} stuck`, detail, '→ messages']];
     }
     case 'messages_held':
     case 'messages_stalled': {

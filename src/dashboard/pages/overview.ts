@@ -164,8 +164,8 @@ const uncountedAlert = alert(
 function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
   const retrying = replays.reduce((sum, each) => sum + each.retrying, 0);
   const waiting = ({ count, isMore }: BoundedCount, what: string, view: string) => {
-    const text = html`${numberText(count, isMore)} replayed ${count === 1 ? 'message is' : 'messages are'} waiting for
-    ${what}.`;
+    const text = html`${numberText(count, isMore)} replayed ${count === 1 && !isMore ? 'message is' : 'messages are'}
+    waiting for ${what}.`;
     return count > 0 ? [alert('warn', text, linkTo({ page: 'messages', view }))] : [];
   };
 
@@ -179,7 +179,7 @@ function replayAlerts({ replays, waitingForDelivery }: InboxSummary): Alert[] {
 function messageGroupsAlert({ groups, searchedTo, total }: ShownGroups): Alert {
   const isMore = searchedTo !== null;
   const others = total.groups - groups.length;
-  const text = html`${numberText(total.count, isMore)} received ${total.count === 1 ? 'message' : 'messages'} failed permanently in the last 24 hours.
+  const text = html`${numberText(total.count, isMore)} received ${total.count === 1 && !isMore ? 'message' : 'messages'} failed permanently in the last 24 hours.
     ${groups.map(group => html`<span class="sub">${numberText(group.count, isMore)} ${untrustedText(group.name)} for ${untrustedText(group.consumer)}:
       <a href="${linkTo({ page: 'messages', view: 'received', ...groupFilters(group), since: '24h' })}">${patternText(group)}</a></span>`)}
     ${others > 0 && html`<span class="sub">and ${numberText(others)} more ${others === 1 ? 'group' : 'groups'}</span>`}`; // prettier-ignore
@@ -218,8 +218,9 @@ function alertsForProblem(
       return [alert('bad', text, toExecutors)];
     }
     case 'jobs_orphaned': {
-      const text = html`${jobsText(problem.count, problem.isMore)} ${problem.count === 1 ? 'is' : 'are'} running without
-        an active executor. <span class="sub">Start an executor to recover them.</span>`;
+      const text = html`${jobsText(problem.count, problem.isMore)}
+        ${problem.count === 1 && !problem.isMore ? 'is' : 'are'} running without an active executor.
+        <span class="sub">Start an executor to recover them.</span>`;
       return [alert('bad', text, linkTo({ page: 'jobs', view: 'running' }))];
     }
     case 'jobs_unserved':
@@ -264,7 +265,7 @@ function alertsForProblem(
       return [alert('bad', text, problem.executors.length > 0 ? toExecutors : linkTo({ page: 'messages' }))];
     }
     case 'messages_stuck': {
-      const messages = problem.count === 1 ? 'message is' : 'messages are';
+      const messages = problem.count === 1 && !problem.isMore ? 'message is' : 'messages are';
       const text = html`${numberText(problem.count, problem.isMore)} received ${messages} stuck.
         <span class="sub">
           Failing repeatedly, not redelivered or not replayed: ${untrustedText(problem.consumers.join(', '))}. A
@@ -277,7 +278,7 @@ function alertsForProblem(
     case 'messages_stalled': {
       const { code, keys, isMore } = problem;
       const reason = code === 'messages_held' ? 'behind a dead letter' : 'for a consumer that doesn’t run them';
-      const text = html`The received messages of ${numberText(keys.length, isMore)} ${keys.length === 1 ? 'key' : 'keys'} wait ${reason}.`; // prettier-ignore
+      const text = html`The received messages of ${numberText(keys.length, isMore)} ${keys.length === 1 && !isMore ? 'key' : 'keys'} wait ${reason}.`; // prettier-ignore
       return [alert('bad', text, allHeldKeys)];
     }
     case 'messages_late': {
@@ -285,12 +286,12 @@ function alertsForProblem(
       return [alert('warn', text, linkTo({ page: 'messages', view: 'waiting' }))];
     }
     case 'messages_stopped': {
-      const need = problem.count === 1 ? 'message needs' : 'messages need';
+      const need = problem.count === 1 && !problem.isMore ? 'message needs' : 'messages need';
       const text = html`${numberText(problem.count, problem.isMore)} outgoing ${need} review.`;
       return [{ kind: 'warn', text, href: linkTo({ page: 'messages', view: 'stopped' }), label: 'Review' }];
     }
     case 'messages_dead_lettered': {
-      const messages = problem.count === 1 ? 'message' : 'messages';
+      const messages = problem.count === 1 && !problem.isMore ? 'message' : 'messages';
       const text = html`${numberText(problem.count, problem.isMore)} received ${messages} failed permanently.`;
       return [alert('bad', text, linkTo({ page: 'messages', view: 'received' }))];
     }
