@@ -4,7 +4,8 @@ import { errorKindText } from '../../message-groups.ts';
 import type { Reader } from '../shown/reader.ts';
 import type { Redact, RedactOptions } from './options.ts';
 import { mask } from './quoted-values.ts';
-import { createRedactor, isSecretKey, redacted, withoutSecrets, type Redacted } from './secrets.ts';
+import { isSecretKey } from './labels.ts';
+import { createRedactor, redacted, withoutSecrets, type Redacted } from './secrets.ts';
 
 export type MessageMask = (text: string, kind: 'field' | 'error') => string;
 
@@ -20,7 +21,7 @@ export function messageMask(reader: Reader, contents: readonly ContentHead[]): M
   if (!mayShow(reader, contents)) return restrictedMask;
 
   const secrets = contents.flatMap(({ content }) => [...redactedContent(content, reader.redact).hidden.values()]);
-  const redact = createRedactor(reader, contents.length > 0 ? secrets : undefined);
+  const redact = createRedactor(reader, secrets);
   return text => redact(text);
 }
 

@@ -6,8 +6,6 @@ import { mask, minSecretLength, quotedValues, withMasks, type Span } from './quo
 import { urlPasswordEnds, urlPasswords } from './url-passwords.ts';
 import type { RedactOptions } from './options.ts';
 
-export { isSecretKey };
-
 /** A payload with each secret replaced by a placeholder that names its path, so it can be edited and then restored. */
 export interface Redacted {
   readonly text: string;
@@ -42,26 +40,25 @@ export function withoutSecrets(text: string, options: RedactOptions, hidden?: It
 /**
  * Like `withoutSecrets()`, but reusable for several strings.
  *
- * @param hidden the values hidden in the payload. Omit it if the payload isn't loaded
+ * @param hidden the values hidden in the payload
  * @param isVisible whether the user can read the text after a secret key elsewhere, so that it needs no mask
  */
 export function createRedactor(
   { redact }: RedactOptions,
-  hidden?: Iterable<string>,
+  hidden: Iterable<string> = [],
   isVisible?: (rest: string) => boolean,
 ): (text: string) => string {
   if (redact === 'none') {
     return text => text;
   }
 
-  const values = [...new Set([...(hidden ?? [])].flatMap(spellingsOf).map(withoutColors))].filter(Boolean);
+  const values = [...new Set([...hidden].flatMap(spellingsOf).map(withoutColors))].filter(Boolean);
   if (values.length > maxValues) {
     return () => mask;
   }
 
   return original => {
-    const plain = withoutColors(original);
-    const text = hidden === undefined ? plain.replace(stepSuffix, `$1${mask}`) : plain;
+    const text = withoutColors(original);
     // All rules read the same text, because one rule's mask could cover the key or the `@` that another looks for.
     const spans = [
       ...quotedValues(text, values),
@@ -71,12 +68,12 @@ export function createRedactor(
     ];
     const masked = maskCutWords(withMasks(text, spans));
 
-    return masked === plain ? original : masked;
+    return masked === text ? original : masked;
   };
 }
 
 /** Removes ANSI color codes, raw or escaped, which would separate a key from its value. */
-export function withoutColors(text: string): string {
+function withoutColors(text: string): string {
   return text.replace(/(?:(?:\u001b|\\{1,4}(?:u001[bB]|x1[bB]|033))\[|\u009b)[\d;:]*[mK]/g, '');
 }
 
@@ -95,10 +92,6 @@ const minCutOffset = 700;
  * is masked instead.
  */
 const maxValues = 2000;
-
-/** A step's name as the library's errors and stack frames quote it. Without the payload, any suffix may be a secret. */
-const stepSuffix =
-  /((?:\b(?:step|signal|batch|(?:page|cursor|members|error) of) |at job\.\w+\()"[^\s":]+:)(?:[^"\\\n]|\\.)+/g;
 
 /**
  * Limits per payload, in characters. `maxExamined`: all paths and values passed to a custom `redact` function.

@@ -5,7 +5,8 @@ import type { JobDetails, JobKey } from '../../../index.ts';
 import { nullIfTooSlow } from '../queries/too-slow.ts';
 import { tokensOf, valuesIn } from '../redaction/json-text.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { createRedactor, isSecretKey, redacted } from '../redaction/secrets.ts';
+import { isSecretKey } from '../redaction/labels.ts';
+import { createRedactor, redacted } from '../redaction/secrets.ts';
 import type { Reader, Source } from './reader.ts';
 
 /** How the texts of one job appear to one reader. */
