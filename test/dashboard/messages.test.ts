@@ -32,7 +32,7 @@ test('a message that was refused is sent again', async () => {
   await visitor.post({}, { action: 'resend-message', id: message.id });
   expect(await textOfView('waiting')).toContain(message.id);
   const again = await visitor.post({}, { action: 'resend-message', id: message.id });
-  expect(again.headers.get('location')).toContain('resend-message.unchanged');
+  expect(await visitor.noticeOf(again)).toContain('Nothing was changed');
 }); // prettier-ignore
 
 test('a received message that failed is handled again', async () => {
@@ -41,6 +41,6 @@ test('a received message that failed is handled again', async () => {
   expect(await textOfView('received')).toContain('for billing PermanentError: no such order');
 
   const { headers } = await visitor.post({}, { action: 'replay-message', id: 'pay-1', consumer: 'billing' });
-  expect(headers.get('location')).toContain('replay-message.waits_for_delivery');
+  expect(await visitor.noticeOf({ headers })).toContain('on its next delivery');
   expect(await textOfView('received')).toContain('No dead letters');
 });
