@@ -26,7 +26,7 @@ export async function openIncident(test) {
   test.after(async () => {
     for (const cleanup of cleanups.reverse()) await cleanup();
   });
-  const { address, orm } = await openEmptySite({ after: cleanup => cleanups.push(cleanup) });
+  const { address, orm } = await openEmptySite({ after: cleanup => cleanups.push(cleanup) }, { mayReadMessages: true });
   const jobs = new Jobs({ orm, logger });
   const server = await NatsServer.start(NatsServer.find());
   const client = await connect({ servers: server.url });
