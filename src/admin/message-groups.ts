@@ -9,10 +9,10 @@ import type {
   InboxScope,
   MessagePosition,
 } from '../core/contracts/messages.ts';
-import { errorKind } from '../core/input/error-kind.ts';
 import { groupPattern } from '../core/input/error-pattern.ts';
 import { decodeGroupId, encodeGroupId } from '../core/input/group-id.ts';
-import { discardedError, maxGrouped } from '../core/internal-api/inbox-summary.ts';
+import { errorKindText, isGroupByKind, kindPrefix } from '../core/input/message-error-kind.ts';
+import { maxGrouped } from '../core/internal-api/inbox-summary.ts';
 import { hashOf, memoized } from './dead-letter-groups.ts';
 
 /** Dead-lettered messages with the same consumer and name, whose errors differ only in numbers and ids. */
@@ -56,19 +56,6 @@ export interface InboxGroups {
 type IdFields = readonly [consumer: string, name: string, patternHash: string | null, lastMs: number];
 
 const maxExamples = 5;
-
-/** Precedes the hash in the id of a group by `errorKindText()`. */
-const kindPrefix = 'kind:';
-
-/** What a user without `mayReadMessages` sees of an error: its class and code, or the library's own explanation. */
-export function errorKindText(error: string): string {
-  return error.startsWith(discardedError) ? discardedError : errorKind(error).text;
-}
-
-/** Whether a group's members depend only on `errorKindText()`. @throws InvalidOptionError if it isn't a group's id */
-export function isGroupByKind(id: string): boolean {
-  return parsed(id)[2]?.startsWith(kindPrefix) ?? true;
-}
 
 /** Groups the `newest` most recent dead letters that match the filter. */
 export async function inboxGroupsOf(

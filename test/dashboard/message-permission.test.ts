@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { discardedError } from '../../src/core/internal-api/inbox-summary.ts';
+import { discardedError } from '../../src/core/input/message-error-kind.ts';
 import type { DashboardAccess } from '../../src/dashboard/index.ts';
 import { useDeadLetters } from '../admin/support/dead-letters.ts';
 import { useJobs } from '../support/builders.ts';

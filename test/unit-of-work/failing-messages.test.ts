@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { leaseExpiredError } from '../../src/adapter/sql/inbox.ts';
-import { discardedError } from '../../src/core/internal-api/inbox-summary.ts';
+import { discardedError } from '../../src/core/input/message-error-kind.ts';
 import { PermanentError, SnoozeError } from '../../src/core/basics/handler-errors.ts';
 import { Jobs } from '../../src/jobs.ts';
 import { testJobs } from '../../src/testing/index.ts';

@@ -1,7 +1,7 @@
 import type { BriefDeadLetter, InboxFilter, MessagePosition } from '../../core/contracts/messages.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { listBriefly } from '../sql/inbox-dead-letters.ts';
-import { discardedError } from '../../core/internal-api/inbox-summary.ts';
+import { discardedError } from '../../core/input/message-error-kind.ts';
 import type { Session } from '../sql/session.ts';
 import type { StoreDeps } from './store-deps.ts';
 import { canReadContent } from './stored-content.ts';

@@ -4,7 +4,7 @@ import type { InboxScope } from '../../core/contracts/messages.ts';
 import type { InboxSummary, ReplayProgress, StartedReplay } from '../../core/internal-api/inbox-summary.ts';
 import { nextTurn } from '../../core/loops/waiting.ts';
 import { countListed, overdueConsumers, withoutWaiting } from '../sql/inbox-dead-letters.ts';
-import { discardedError } from '../../core/internal-api/inbox-summary.ts';
+import { discardedError } from '../../core/input/message-error-kind.ts';
 import {
   countFailing,
   replayPhases,

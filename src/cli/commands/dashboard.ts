@@ -15,7 +15,7 @@ export const dashboard: Command = {
     act: { summary: 'Allows changes on a shared database.' },
     signals: { summary: 'Also allows sending signals, if changes are allowed.' },
     'run-again': { summary: 'Also allows running finished jobs again, if changes are allowed.' },
-    'read-messages': { summary: 'Also shows the content and whole errors of messages.' },
+    'read-messages': { summary: 'Also shows the content, keys and error text of messages.' },
     port: { value: 'N', summary: `The port to listen on. Default: ${defaultPort}, or the next free port.` },
   },
   examples: ['dashboard', 'dashboard --act --database shop'],

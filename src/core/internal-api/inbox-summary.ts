@@ -12,11 +12,6 @@ export const withLaterMembers: unique symbol = Symbol.for('mikro-orm-jobs.withLa
 /** Set in the filter of `groups()`, to group by the class and code of an error instead of its text. */
 export const byErrorKind: unique symbol = Symbol.for('mikro-orm-jobs.byErrorKind');
 
-/** The error that the dead-letter list shows for a message that reached its broker's delivery limit. */
-export const discardedError =
-  "The message reached its queue's delivery limit before it was processed, so the broker discards or dead-letters it " +
-  'instead of redelivering it. Replay it, or publish it again.';
-
 /** The most dead letters that are examined for the groups, and so also for one page of a group. */
 export const maxGrouped = 10_000;
 

@@ -22,7 +22,7 @@ export interface DashboardAccess {
    * keys. Without it, they see ids, states, times, and the class and code of an error. @default true
    */
   readonly mayReadPayloads?: boolean;
-  /** Whether the user may read the content and the whole errors of messages. It requires `scopes: 'all'`. @default false */
+  /** Whether the user may read the content, keys and error text of messages. It requires `scopes: 'all'`. @default false */
   readonly mayReadMessages?: boolean;
   /**
    * The scopes (such as tenants) whose jobs the user can access. Queues, limit keys, executors and messages have no

@@ -1,4 +1,3 @@
-import type { StoredDeadLetter } from '../../../core/contracts/messages.ts';
 import type {
   ContentHead,
   MessageMatches,
@@ -126,6 +125,8 @@ export function shownReceipt(receipt: ReceiptSnapshot, mask: MessageMask): Shown
     ...(stored && { stored: shownStorage(stored, stored.key && mask(stored.key, 'field')) }),
   } as ShownReceipt;
 }
+
+type StoredDeadLetter = NonNullable<DeadLetteredMessage['stored']>;
 
 function shownStorage(stored: StoredDeadLetter, key: string | null): StoredDeadLetter {
   const { isReplaying, isReplayable, isOrdered, holdsKey, isWaiting, hasFailedAgain } = stored;

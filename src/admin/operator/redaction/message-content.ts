@@ -1,6 +1,6 @@
+import { errorKindText } from '../../../core/input/message-error-kind.ts';
 import type { ContentHead } from '../../../core/internal-api/message-search.ts';
 import type { JobDetails } from '../../../index.ts';
-import { errorKindText } from '../../message-groups.ts';
 import type { Reader } from '../shown/reader.ts';
 import type { Redact, RedactOptions } from './options.ts';
 import { mask } from './quoted-values.ts';

@@ -1,3 +1,4 @@
+import { isGroupByKind } from '../../../core/input/message-error-kind.ts';
 import type { MessageSelection } from '../../../core/internal-api/message-search.ts';
 import {
   InvalidOptionError,
@@ -6,9 +7,8 @@ import {
   type InboxControl,
   type InboxFilter,
   type OutboxFilter,
+  type PageOptions,
 } from '../../../index.ts';
-import { isGroupByKind } from '../../message-groups.ts';
-import type { MessagePageOptions } from '../../message-lists.ts';
 import { maskedKeys } from '../queries/held-keys.ts';
 import { countInbox, maskedGroups, startedReceipts, unstoredWarning, type GroupChoice } from '../queries/incident.ts';
 import { messageReport } from '../queries/message-report.ts';
@@ -16,6 +16,8 @@ import { findMessages, hasReceivedMessages, maskedDeadLetters, maskedOutgoing } 
 import { listDeadLetters, listFailing, type Bounds, type ReceivedFilter } from '../queries/received-messages.ts';
 import type { Reader, Source } from './reader.ts';
 import { deadLetterPages, keyFilterNote, previewSelection, replaySelection } from '../replay-selection.ts';
+
+type Page = Pick<PageOptions, 'cursor' | 'limit'>;
 
 export type ShownMessages = ReturnType<typeof shownMessages>;
 
@@ -25,7 +27,7 @@ export function shownMessages(source: Source) {
   const { inbox, outbox } = jobs;
   const allowed = <F extends Pick<InboxFilter, 'keys' | 'group'>>(filter: F) => checkedFor(reader, filter);
 
-  const deadLetters = async (filter: InboxFilter, page?: MessagePageOptions) => {
+  const deadLetters = async (filter: InboxFilter, page?: Page) => {
     const { messages, next } = await inbox.list(allowed(filter), page);
     return { messages: await maskedDeadLetters(jobs, messages, reader), next };
   };
@@ -37,7 +39,7 @@ export function shownMessages(source: Source) {
     report: (id: string, extent: 'whole' | 'page') => messageReport(source, id, extent),
 
     outboxCounts: () => outbox.counts(),
-    outgoing: async (filter: OutboxFilter, page?: MessagePageOptions) => {
+    outgoing: async (filter: OutboxFilter, page?: Page) => {
       const { messages, next } = await outbox.list(allowed(filter), page);
       return { messages: await maskedOutgoing(jobs, messages, reader), next };
     },
