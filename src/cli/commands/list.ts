@@ -1,5 +1,4 @@
 import type { ShownJob, ShownJobs, ShownPage } from '../../admin/operator/shown/shown-to.ts';
-import { keyText } from '../../core/basics/job-key.ts';
 import { findByTypedId } from '../../core/input/search.ts';
 import { keySearchNote } from '../../admin/operator/queries/messages.ts';
 import { InvalidOptionError, type JobFilter, type JobOrder } from '../../index.ts';
@@ -161,7 +160,7 @@ function merged(byText: ShownPage, bySubject: ShownPage | null): ShownPage {
     return bySubject ?? byText;
   }
 
-  const jobs = new Map([...byText.jobs, ...bySubject.jobs].map(job => [keyText(job), job]));
+  const jobs = new Map([...byText.jobs, ...bySubject.jobs].map(job => [JSON.stringify([job.scope, job.id]), job]));
   return { ...byText, jobs: [...jobs.values()], next: byText.next ?? bySubject.next };
 }
 
