@@ -3,6 +3,7 @@ import type { MikroOrmJobStore } from '../../src/adapter/store/job-store.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { failJob } from './support/failed-job.ts';
+import { aShopJob, blockKey, bookEntry, useLimits } from './support/limited-jobs.ts';
 import { everything, textOf, Visitor, type Answer } from './support/visitor.ts';
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} };
@@ -21,6 +22,7 @@ function formOf({ text }: Answer, action: string): Record<string, string> {
 
 forEachDriver(driver => {
   const on = useJobs(driver);
+  useLimits(on);
   // A visitor creates a dashboard for each request, so requests share only the database.
   const visitor = new Visitor(on, { logger });
   const execute = (statement: string) => on.orm.em.fork().execute(statement);
@@ -152,6 +154,14 @@ forEachDriver(driver => {
       expect([isFirstRead, await stateOfJob()]).toEqual([false, 'failed']);
     },
   );
+
+  test('the overview’s Skip refuses a job that has been retried since', async () => {
+    await blockKey(on, aShopJob(bookEntry, 'ledger', { id: 'a' }), aShopJob(bookEntry, 'ledger'));
+    const overview = await visitor.get({ page: 'overview' });
+
+    expect(await visitor.noticeOf(await visitor.post(job, formOf(overview, 'retry')))).toContain('was requeued');
+    expect(await visitor.noticeOf(await visitor.post(job, formOf(overview, 'cancel')))).toContain('has changed');
+  });
 
   test('a form whose claim fails says that it wasn’t applied, and can be submitted again', async () => {
     await on.jobs.submit(aSubmission({ id: 'a' }));

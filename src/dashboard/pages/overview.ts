@@ -251,9 +251,10 @@ function alertsForProblem(
         <span class="sub"
           >${jobsText(waiting.count, waiting.isMore)} waiting. The job stopped ${age(since, now)}.</span
         >`;
+      const fields = { stoppedAt: since.getTime() };
       const buttons = [
-        actionButton({ access, href, action: 'retry', label: 'Retry' }),
-        actionButton({ access, href, action: 'cancel', label: 'Skip', kind: 'danger' }),
+        actionButton({ access, href, fields, action: 'retry', label: 'Retry' }),
+        actionButton({ access, href, fields, action: 'cancel', label: 'Skip', kind: 'danger' }),
       ];
       return [{ ...alert('bad', text, href), buttons }];
     }
