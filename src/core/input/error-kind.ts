@@ -1,4 +1,3 @@
-import { getSystemErrorMap } from 'node:util';
 import { comparedLength, summaryLines } from './error-summary.ts';
 
 /** What a user who may read no text that a handler wrote learns of an error. */
@@ -28,7 +27,12 @@ const className = /^(?:[A-Z][A-Za-z]{0,40}(?:\d{1,2}[A-Za-z]{0,40})?)?(?:Error|E
 
 /** A whole word, and not a part of a path, an address or a key. */
 const constant = /(?<![^\s([])[A-Z][A-Z\d_]{2,59}(?=$|[\s:,;)\]]|\.(?!\S))/g;
-const systemCodes = new Set(['ENOTFOUND', ...[...getSystemErrorMap().values()].map(([name]) => name)]);
+const systemCodes = new Set([
+  'EACCES', 'EADDRINUSE', 'EADDRNOTAVAIL', 'EAGAIN', 'EAI_AGAIN', 'EAI_FAIL', 'EBADF', 'EBUSY', 'ECANCELED', 'ECONNABORTED',
+  'ECONNREFUSED', 'ECONNRESET', 'EEXIST', 'EHOSTDOWN', 'EHOSTUNREACH', 'EINVAL', 'EIO', 'EISDIR', 'EMFILE', 'ENAMETOOLONG',
+  'ENETDOWN', 'ENETUNREACH', 'ENFILE', 'ENOENT', 'ENOMEM', 'ENOSPC', 'ENOTCONN', 'ENOTDIR', 'ENOTEMPTY', 'ENOTFOUND', 'EPERM',
+  'EPIPE', 'EPROTO', 'EROFS', 'ETIMEDOUT', 'EXDEV',
+]); // prettier-ignore
 const libraryCode = /^(?:ERR|UND_ERR|ER|SQLITE)(?:_[A-Z]+)+$/;
 const sqlState = /\bSQLSTATE[ :=[]{1,3}(\d[\dA-Z]{4}|(?:F0|HV|HY|P0|XX)[\dA-Z]{3})(?![\p{L}\p{N}]|[-.,:/]\p{N})/u;
 const httpStatus =
@@ -38,7 +42,7 @@ function codeIn(line: string): string | undefined {
   const [state, status] = [sqlState, httpStatus].map(pattern => pattern.exec(line)?.[1]);
 
   return (
-    line.match(constant)?.find(word => (word.startsWith('E') && systemCodes.has(word)) || libraryCode.test(word)) ??
+    line.match(constant)?.find(word => systemCodes.has(word) || libraryCode.test(word)) ??
     (state && `SQLSTATE ${state}`) ??
     (status && `HTTP ${status}`)
   );
