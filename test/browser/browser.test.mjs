@@ -169,6 +169,8 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await page.getByText('The key is paused.').waitFor();
     await fits(page, 'the key');
 
+    // Resume is where Pause was, so an immediate click would count as the second of a double click.
+    await page.reload();
     await press(page.getByRole('button', { name: 'Resume' }));
     await page.getByText('The key was resumed.').waitFor();
     await press(page.locator('summary', { hasText: 'Set limits' }));

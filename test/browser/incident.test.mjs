@@ -96,7 +96,7 @@ test('auto-refresh keeps the chosen tab, and the checked rows', { ...options, sk
     await page.getByRole('heading', { name: 'Messages' }).click();
     const [first, second] = (await jobs.inbox.list()).messages;
     await jobs.inbox.discard({ ids: [first.id] }, { limit: 1 });
-    await page.getByText(first.id).waitFor({ state: 'detached' });
+    await page.getByRole('link', { name: 'Page changed' }).waitFor();
 
     await page.getByText('1 selected:').waitFor();
     await page.getByRole('button', { name: 'Discard selected' }).click();

@@ -20,7 +20,7 @@ for (const javaScriptEnabled of [true, false]) {
 
         await clickTwice(page, page.getByRole('button', { name: 'Run again' }));
 
-        await page.getByText('The repeated request made no second copy.').waitFor();
+        await page.getByText('This copy of the job was enqueued.').waitFor();
         await page.getByRole('link', { name: 'receipt', exact: true }).click();
         await page.getByText('It was run again as').getByRole('link').click();
         await page.getByText('This job is a copy of').waitFor();

@@ -62,8 +62,12 @@
   }
 
   function updateLiveRegions(fresh) {
-    const regionsIn = page => new Map(find('[data-live]', page).map(region => [region.dataset.live, region]));
+    const regionsIn = page => {
+      return new Map(find('[data-live]:not([data-live] *)', page).map(region => [region.dataset.live, region]));
+    };
     const [shown, latest] = [regionsIn(document), regionsIn(fresh)];
+    // A region that takes the old content must be part of no document, so that the content counts as removed.
+    for (const region of latest.values()) document.adoptNode(region);
     const headline = name => shown.get(name)?.querySelector('.state, .button')?.textContent;
     const [state, news] = ['state', 'news'].map(headline);
 
@@ -161,15 +165,12 @@
     return pointer !== null && pointer.x >= left && pointer.x <= right && pointer.y >= top && pointer.y <= bottom;
   }
 
-  /**
-   * What a control does, and to which item. Each rendering has its own request id, id for a copy, and perhaps CSRF
-   * token. The application's fields precede the request id.
-   */
+  /** What a control does, and to which item. The request id and the fields after it differ in each rendering. */
   function targetOf(control) {
     if (control.matches('a, input')) return control.getAttribute('href') ?? control.value;
 
     const owner = control.form ?? control.parentElement;
-    const fields = find('[type=hidden][name=action], [name=request] ~ [type=hidden]:not([name=copy])', owner);
+    const fields = find('[type=hidden]:has(~ [name=request])', owner);
     return JSON.stringify([control.textContent, owner.getAttribute('action'), ...fields.map(field => field.value)]);
   }
 

@@ -21,7 +21,8 @@ interface ActionForm {
 
 /** A form that posts an action. Autocomplete is off, or Back would fill the form of a new situation with old values. */
 export function actionForm({ access, action, fields = {}, content, className, href, id }: ActionForm): Html {
-  const hidden = [['action', action], ['request', access.requestId], ...access.formFields, ...Object.entries(fields)];
+  // The browser script identifies a form by the fields before `request`, because a CSRF token may differ each time.
+  const hidden = [...Object.entries({ action, ...fields, request: access.requestId }), ...access.formFields];
   const attributes = [id !== undefined && html`id="${id}"`, href !== undefined && html` action="${href}"`];
   return html` <form method="post" class="${className}" autocomplete="off" ${attributes}>
     ${hidden.map(([name, value]) => value != null && html`<input type="hidden" name="${name}" value="${value}" />`)}
