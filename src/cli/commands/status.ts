@@ -1,4 +1,5 @@
-import type { DeadLetterGroup, Lane, Overview, Problem } from '../../index.ts';
+import type { ShownGroup, ShownOverview } from '../../admin/operator/shown/shown-to.ts';
+import type { Lane } from '../../index.ts';
 import { heldKeysIn } from '../../admin/operator/queries/held-keys.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import { exitCodes } from '../cli-error.ts';
@@ -12,6 +13,8 @@ import { printHeldKeys } from './held-keys.ts';
 import { hasUnfinished, inboxReport, printGroupCommands, printInboxCounts, printReplays } from './inbox-report.ts';
 import { nameOf } from './job-table.ts';
 import { queueColumns, queueSummaries, queueRow, type QueueSummary } from './queue-summaries.ts';
+
+type Problem = ShownOverview['problems'][number];
 
 const maxGroups = 5;
 
@@ -58,7 +61,7 @@ export const status: Command = {
   },
 };
 
-async function jsonReport({ shown }: Invocation, { problems }: Overview, queues: readonly QueueSummary[]) {
+async function jsonReport({ shown }: Invocation, { problems }: ShownOverview, queues: readonly QueueSummary[]) {
   const failed = problems.find(problem => problem.code === 'jobs_failed');
 
   return {
@@ -180,7 +183,7 @@ function queuedIn(lanes: readonly Lane[], noun: string): string {
   return formatCount(count, noun, isMore);
 }
 
-function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding[] {
+function failedFindings(groups: readonly ShownGroup[], isMore: boolean, now: number): Finding[] {
   const findings = groups.slice(0, maxGroups).map(group => findingOf(group, groups, isMore, now));
   const others = groups.length - findings.length;
 
@@ -189,7 +192,7 @@ function failedFindings(groups: readonly DeadLetterGroup[], isMore: boolean, now
     : findings;
 }
 
-function findingOf(group: DeadLetterGroup, all: readonly DeadLetterGroup[], isMore: boolean, now: number): Finding {
+function findingOf(group: ShownGroup, all: readonly ShownGroup[], isMore: boolean, now: number): Finding {
   const { state, name, version, count, last } = group;
   const isAmbiguous = all.some(other => other !== group && other.state === state && other.name === name);
   const verb = state === 'interrupted' ? 'interrupted' : 'failed';
@@ -208,7 +211,7 @@ function atLeast(count: string, isMore: boolean): string {
 
 function printStatus(
   invocation: Invocation,
-  overview: Overview,
+  overview: ShownOverview,
   queues: readonly QueueSummary[],
   mayHaveMessages: boolean,
 ): void {

@@ -12,7 +12,7 @@ import {
   type ShownReceipt,
 } from '../../admin/operator/queries/messages.ts';
 import { kindOf, type DeadLetterKind } from '../../admin/operator/replay-selection.ts';
-import { mask } from '../../admin/operator/redaction/quoted-values.ts';
+import { isMasked } from '../../admin/operator/shown/shown-to.ts';
 import { badge, dropdown, table, type Column } from './elements.ts';
 import { actionButton, actionForm } from './form.ts';
 import { age } from './time.ts';
@@ -257,7 +257,7 @@ function messageName(
   links: Partial<Record<'name' | 'key', string | null>> = {},
 ): Html {
   const { id, name, version } = message;
-  const key = message.key !== mask && message.key;
+  const key = message.key !== '‹hidden›' && message.key;
 
   return html`<span class="cut message"><strong>${linked(`${name}@${version}`, links.name)}</strong>${key && html` <span class="quiet">key</span> ${linkedUnlessMasked(key, links.key ?? linkTo({ page: 'messages', text: key }))}`}</span>
     <span class="sub"><a class="id" href="${linkTo({ page: 'message', id })}">${untrustedText(id)}</a>${route}</span>`; // prettier-ignore
@@ -265,7 +265,7 @@ function messageName(
 
 /** No search or filter finds a masked text. */
 export function linkedUnlessMasked(text: string, href: string): Html {
-  return linked(text, text.includes(mask) ? null : href);
+  return linked(text, isMasked(text) ? null : href);
 }
 
 function linked(text: string, href: string | null | undefined): Html {

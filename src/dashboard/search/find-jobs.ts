@@ -1,8 +1,8 @@
-import type { JobOrder, JobPage, PageOptions } from '../../index.ts';
+import type { JobOrder, PageOptions } from '../../index.ts';
 import type { Context } from '../pages/page.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
-import type { ShownJob } from '../../admin/operator/shown/shown-to.ts';
+import type { ShownJob, ShownPage } from '../../admin/operator/shown/shown-to.ts';
 import type { Excerpt } from './excerpts.ts';
 import { literalLookup, lookupsFor, namesOtherSubject, type Lookup } from './lookups.ts';
 
@@ -20,7 +20,7 @@ interface Search {
 
 export type FoundJob = ShownJob & { readonly excerpt?: Excerpt };
 
-export interface FoundPage extends JobPage {
+export interface FoundPage extends ShownPage {
   readonly jobs: readonly FoundJob[];
   /** Whether a lookup timed out, so that jobs may be missing. A selection throws instead. */
   readonly hasTimedOut: boolean;

@@ -31,7 +31,7 @@ const ofSteps = ['core', 'adapter/transactions', 'adapter/transactions/state', '
 export const layers: readonly Layer[] = [
   // The job model and its transitions: rules and contracts, without a database.
   // Parsers for what people type, which the CLI and the dashboard share with the options.
-  folder('core/input', [], []),
+  folder('core/input', [], ['node:util']),
   // The internal methods and options of the admin API, which only the CLI and the dashboard call.
   folder('core/internal-api', [], []),
   folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
@@ -47,7 +47,11 @@ export const layers: readonly Layer[] = [
   folder('core/rules', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
   folder('core/attempts', ['core/input', 'core/basics', 'core/job', 'core/contracts'], ['node:os']),
   // The state machine: pure functions whose patches the stores apply.
-  folder('core/transitions', ['core/basics', 'core/job', 'core/contracts', 'core/rules', 'core/attempts'], []),
+  folder(
+    'core/transitions',
+    ['core/internal-api', 'core/basics', 'core/job', 'core/contracts', 'core/rules', 'core/attempts'],
+    [],
+  ),
   folder('core/recurring', ['core/input', 'core/basics', 'core/job', 'core/contracts'], ['croner', 'uuid']),
   folder('core/monitoring', ['core/contracts'], []),
   folder('core/events', ['core/basics', 'core/job', 'core/messages', 'core/contracts'], []),
@@ -274,7 +278,7 @@ export const layers: readonly Layer[] = [
   // The queries, redaction and replay rules that the dashboard and the CLI share.
   folder(
     'admin/operator',
-    ['index.ts', 'core/input', 'core/internal-api', 'core/basics', 'core/job', 'admin'],
+    ['index.ts', 'core/input', 'core/internal-api', 'core/basics', 'core/job', 'core/contracts', 'admin'],
     ['node:timers/promises'],
   ),
   folder(

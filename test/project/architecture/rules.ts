@@ -52,6 +52,28 @@ export const importsFormNoCycle: Rule = tree => {
   return [...tree.keys()].flatMap(file => cyclesFrom(file, []));
 };
 
+const storedTypes =
+  /^(JobSnapshot|JobDetails|JobFamily|JobPage|AttemptSnapshot|TimelineEntry|StepSnapshot|JobLogLine|WhyWaiting|AuditEntry|DeadLetterGroup|DeadLetteredMessage|Control)$/;
+
+/** Pages and commands neither mask for themselves nor hold a stored value: they read through `shownTo()`. */
+export const operatorsReadOnlyWhatIsShown: Rule = tree => {
+  const isOfOperator = (file: string) => /^src\/(dashboard|cli)\//.test(file);
+  const masks = /^src\/admin\/operator\/(redaction\/(?!json-text|options)|shown\/job-(mask|values))/;
+  const masking = importsIn(tree).filter(({ file, target }) => isOfOperator(file) && masks.test(target ?? ''));
+  // One gives the stored job to the application's own `links`, and the other narrows the API to its changes.
+  const exempt = ['src/dashboard/options.ts', 'src/cli/commands/actions.ts'];
+  const files = [...tree].filter(([file]) => isOfOperator(file) && !exempt.includes(file));
+  const stored = files.flatMap(([file, text]) =>
+    nodesOf(parse(file, text))
+      .filter(ts.isImportSpecifier)
+      .map(({ propertyName, name }) => (propertyName ?? name).text)
+      .filter(name => storedTypes.test(name) || name === 'asShown')
+      .map(name => `${file} imports ${name}`),
+  );
+
+  return [...masking.map(({ file, specifier }) => `${file} imports ${specifier}`), ...stored];
+};
+
 export const importsExist: Rule = tree =>
   importsIn(tree)
     .filter(({ target }) => target !== null && !tree.has(target))

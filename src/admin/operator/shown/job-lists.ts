@@ -3,7 +3,7 @@ import { InvalidOptionError, type BoundedCount, type JobPage, type PageOptions }
 import { isGroupByKind } from '../../dead-letter-groups.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
 import { nullIfTooSlow } from '../queries/too-slow.ts';
-import { maskOf, restrictedMask } from './job-mask.ts';
+import { readMask, restrictedMask } from './job-mask.ts';
 import { shownJob, shownJobs, type ShownJob } from './job-values.ts';
 import type { Reader, Source } from './reader.ts';
 
@@ -77,7 +77,7 @@ export async function candidatePage(
       (await source.in(row.scope).get(row.id, { payload: true }));
     if (stored === null) continue;
 
-    const how = maskOf(source.reader, stored);
+    const how = await readMask(source, stored);
     candidates.push({ job: shownJob(row, how), payload: how.repairedPayload ?? how.payload });
   }
 

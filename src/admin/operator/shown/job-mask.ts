@@ -44,15 +44,20 @@ export const restrictedMask: JobMask = {
   value: () => null,
 };
 
-/** Masks by the hidden values of both payloads, because the attempts before an edit ran with the original. */
-export function maskOf(reader: Reader, job: JobDetails): JobMask {
+/**
+ * Masks by the hidden values of both payloads, because the attempts before an edit ran with the original.
+ *
+ * @param origin the job from which it has its subject and metadata, which may repeat a payload that it didn't get
+ */
+export function maskOf(reader: Reader, job: JobDetails, origin?: JobDetails | null): JobMask {
   if (!reader.mayReadPayloads) {
     return restrictedMask;
   }
 
   const original = redacted(job.payload, reader.redact, job);
   const repaired = job.repairedPayload === null ? null : redacted(job.repairedPayload, reader.redact, job);
-  const secrets = [...original.hidden.values(), ...(repaired?.hidden.values() ?? [])];
+  const inherited = origin?.isRepaired ? redacted(origin.payload, reader.redact, origin) : null;
+  const secrets = [original, repaired, inherited].flatMap(payload => [...(payload?.hidden.values() ?? [])]);
   const text = createRedactor(reader, secrets);
 
   return {
@@ -68,6 +73,18 @@ export function maskOf(reader: Reader, job: JobDetails): JobMask {
     },
     value: valueMask(reader, job, secrets, text),
   };
+}
+
+/** Like `maskOf()`, and reads the job's origin if it has one. */
+export async function readMask(source: Source, job: JobDetails): Promise<JobMask> {
+  const [key] = source.reader.mayReadPayloads ? originOf(job) : [];
+  return maskOf(source.reader, job, key && (await source.in(key.scope).get(key.id, { payload: true })));
+}
+
+/** The job that a failure job or a copy was made from. */
+function originOf({ scope, failure, copyOf }: JobDetails): JobKey[] {
+  const id = failure?.id ?? copyOf;
+  return id === undefined ? [] : [{ scope, id }];
 }
 
 /** For texts that belong to no stored job, and so have no payload whose secrets they could repeat. */
@@ -101,15 +118,32 @@ export async function masksOf(
     return () => same;
   }
 
+  const jobs = await listedPayloads(source, keys);
+  const origins = jobs && (await listedPayloads(source, [...jobs.values()].flatMap(originOf)));
+  if (jobs === null || origins === null) {
+    return () => restrictedMask;
+  }
+
   const masks = new Map<string, JobMask>();
-  const distinct = new Map(keys.filter(({ scope }) => source.maySee(scope)).map(key => [nameOf(key), key]));
-  for (const slice of slicesOf([...distinct.values()], jobsPerRead)) {
-    const jobs = await nullIfTooSlow(source.unfiltered().admin.detailsOfAll(slice, maxListedBytes));
-    if (jobs === null) return () => restrictedMask;
-    for (const job of jobs) masks.set(nameOf(job), job.payload === '' ? restrictedMask : maskOf(reader, job));
+  for (const [name, job] of jobs) {
+    const [origin] = originOf(job).map(key => origins.get(nameOf(key)));
+    masks.set(name, job.payload === '' || origin?.payload === '' ? restrictedMask : maskOf(reader, job, origin));
   }
 
   return key => masks.get(nameOf(key)) ?? ifDeleted;
+}
+
+/** Null after a timeout. A payload that is too large is empty. */
+async function listedPayloads(source: Source, keys: readonly JobKey[]): Promise<Map<string, JobDetails> | null> {
+  const found = new Map<string, JobDetails>();
+  const distinct = new Map(keys.filter(({ scope }) => source.maySee(scope)).map(key => [nameOf(key), key]));
+  for (const slice of slicesOf([...distinct.values()], jobsPerRead)) {
+    const jobs = await nullIfTooSlow(source.unfiltered().admin.detailsOfAll(slice, maxListedBytes));
+    if (jobs === null) return null;
+    for (const job of jobs) found.set(nameOf(job), job);
+  }
+
+  return found;
 }
 
 function nameOf({ scope, id }: JobKey): string {

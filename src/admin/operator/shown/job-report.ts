@@ -2,7 +2,7 @@ import type { AuditAction, Control, JobDetails, JobEdge, JobKey, JobLogLine, Why
 import { waitingText } from '../../monitoring/why-waiting.ts';
 import { awaitedStep, heldMemberOf, stepsOf, type HeldMember } from '../queries/job.ts';
 import { shownEntry, type ShownAuditEntry } from './audit.ts';
-import { maskOf, restrictedMask, type JobMask } from './job-mask.ts';
+import { readMask, restrictedMask, type JobMask } from './job-mask.ts';
 import {
   shownAttempt,
   shownDetails,
@@ -82,7 +82,7 @@ export async function jobReport(
     return null;
   }
 
-  const how = maskOf(source.reader, job);
+  const how = await readMask(source, job);
   const executor = source.reader.scopes === 'all';
   const attempts = job.attemptCount === 0 ? [] : await jobs.attempts(id, { executor });
   const why = await whyOf(jobs, job);

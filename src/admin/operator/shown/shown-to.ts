@@ -1,5 +1,5 @@
 import { listedName } from '../../../core/job/steps.ts';
-import type { AuditFilter, JobKey, JobSnapshot, PageOptions } from '../../../index.ts';
+import type { AuditFilter, JobKey, PageOptions } from '../../../index.ts';
 import type { MessagePageOptions } from '../../message-lists.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { ListFilter } from '../queries/list-filter.ts';
@@ -7,7 +7,7 @@ import { stateCountsIn } from '../queries/state-counts.ts';
 import { auditPage } from './audit.ts';
 import { shownGroups, type GroupOptions } from './groups.ts';
 import { candidatePage, jobCount, jobPage } from './job-lists.ts';
-import { maskOf } from './job-mask.ts';
+import { maskOf, readMask } from './job-mask.ts';
 import { jobReport, type ReportOptions } from './job-report.ts';
 import { shownDetails, shownJobs } from './job-values.ts';
 import { shownMessages } from './messages.ts';
@@ -46,7 +46,7 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
     /** A job with its payloads and result; null if there is none. */
     get: async ({ scope, id }: JobKey) => {
       const job = await source.in(scope).get(id, { payload: true });
-      return job && shownDetails(job, maskOf(reader, job));
+      return job && shownDetails(job, await readMask(source, job));
     },
     /** Masks JSON as the value of the job's step `name`, such as a signal that was just sent. */
     stepValue: async ({ scope, id }: JobKey, name: string, json: string) => {
@@ -67,8 +67,6 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
       const why = await source.in(scope).whyWaiting(id);
       return why.reason === 'due_later' && why.step?.kind === 'signal' ? listedName(why.step.name) : undefined;
     },
-    /** Masks the jobs that another call has returned, such as an event or the answer of an action. */
-    rows: (stored: readonly JobSnapshot[]) => shownJobs(source, stored),
     count: (scope: string | null, filter: ListFilter) => jobCount(source, scope, filter),
     /** The number of jobs in each state, within the filter's queues and names. */
     countByState: (scope: string | null, { queues, names }: ListFilter, now: Date) => {
