@@ -97,8 +97,8 @@ test('the priority of a job with a large payload is saved behind the default bod
 
   expect([...form.matchAll(/ name="(\w+)"/g)].map(([, name]) => name)).toEqual([
     'action',
-    'request',
     'revision',
+    'request',
     'queue',
     'priority',
   ]);
