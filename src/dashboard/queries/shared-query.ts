@@ -17,7 +17,7 @@ const ttlMs = 4000;
  * as much as one.
  */
 export function sharedQuery<T>(read: (context: Context) => Promise<T>): (context: Context) => Promise<T> {
-  const caches = new WeakMap<Context['options'], Map<string, CacheEntry<T>>>();
+  const caches = new WeakMap<object, Map<string, CacheEntry<T>>>();
 
   return context => {
     const { access, options, now } = context;
@@ -25,14 +25,11 @@ export function sharedQuery<T>(read: (context: Context) => Promise<T>): (context
       throw new ForbiddenError();
     }
 
-    const cache = caches.get(options) ?? new Map<string, CacheEntry<T>>();
-    caches.set(options, cache);
-    // A `redact` function may depend on the current user.
-    const key = JSON.stringify([
-      access.mayReadPayloads,
-      access.mayReadMessages,
-      typeof access.redact === 'function' && access.actor,
-    ]);
+    // Another dashboard may have another `redact` function, and a function may depend on the current user.
+    const [owner, rule] = typeof access.redact === 'function' ? [options, access.actor] : [options.jobs, access.redact];
+    const cache = caches.get(owner) ?? new Map<string, CacheEntry<T>>();
+    caches.set(owner, cache);
+    const key = JSON.stringify([access.mayReadPayloads, access.mayReadMessages, rule]);
     const last = cache.get(key);
     if (last !== undefined && isFreshFor(context, last)) {
       return last.result;

@@ -36,7 +36,7 @@ export class Crawler {
 
       const answer = await this.#visitor.get(query, this.#access);
       this.visits.push({ query, answer });
-      const links = [...answer.text.matchAll(/href="(\?[^"#]*)/g)].map(([, link]) => unescaped(link!));
+      const links = [...answer.text.matchAll(/href="(\?[^"]*)/g)].map(([, link]) => unescaped(link!).split('#')[0]!);
       // Filters can be combined in any number, and a few show the same rows.
       open.push(...[...links, ...redirectOf(answer)].map(queryOf).filter(next => !next.asset && !isCombination(next)));
     }

@@ -31,7 +31,7 @@ const ofSteps = ['core', 'adapter/transactions', 'adapter/transactions/state', '
 export const layers: readonly Layer[] = [
   // The job model and its transitions: rules and contracts, without a database.
   // Parsers for what people type, which the CLI and the dashboard share with the options.
-  folder('core/input', [], ['node:util']),
+  folder('core/input', [], []),
   // The internal methods and options of the admin API, which only the CLI and the dashboard call.
   folder('core/internal-api', [], []),
   folder('core/basics', ['core/input'], ['node:crypto', 'node:util']),
