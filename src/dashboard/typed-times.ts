@@ -26,6 +26,7 @@ export function typedTime({ query, now }: Reader, typed: string, input = 'before
   return time;
 }
 
+/** The start of a period comes before its end. */
 const timeFields: Partial<Record<PageName, readonly string[]>> = {
   jobs: ['from', 'before'],
   bulk: ['from', 'before'],
@@ -42,10 +43,18 @@ const timeFields: Partial<Record<PageName, readonly string[]>> = {
 export function withResolvedTimes(reader: Reader, page: PageName): URLSearchParams {
   const resolved = new URLSearchParams(reader.query);
   resolved.delete('zone');
+  let start: Date | undefined;
   for (const name of timeFields[page] ?? []) {
     const text = resolved.get(name);
     if (text?.trim()) {
       resolved.set(name, resolvedText(reader, page, text, name));
+      const { at } = typedTime(reader, text, name);
+      // A time of day is its last occurrence, so a period from `today` to `11pm` ends yesterday.
+      if (start !== undefined && start >= at) {
+        const fix = `It means ${at.toISOString()}, but the period starts at ${start.toISOString()}. Use a later time.`;
+        throw invalidValue('time', text, fix, name);
+      }
+      start = at;
     }
   }
 

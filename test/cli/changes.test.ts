@@ -19,11 +19,35 @@ beforeEach(async () => {
 });
 
 test('a single job is retried without a prompt, and the audit trail records the actor', async () => {
-  expect(await operator.types('retry', 'a')).toEqual({ code: 0, out: 'shop\n✓ a is queued\n', err: '' });
+  expect(await new Operator(on, { answers: [] }).types('retry', 'a')).toEqual({
+    code: 0,
+    out: 'shop\n✓ a is queued\n',
+    err: '',
+  });
 
   expect(await stateOf('a')).toBe('queued');
   const { entries } = await on.jobs.admin.audit({ targets: ['a'] });
   expect(entries).toMatchObject([{ actor: 'ann@alpha (command line)', action: 'resurrect', answer: 'queued' }]);
+});
+
+test('with --yes, a retry by id requires --attempts at a terminal too', async () => {
+  expect(await new Operator(on, { answers: [] }).types('retry', 'a', '--yes')).toMatchObject({ code: 2 });
+  expect(await stateOf('a')).toBe('failed');
+});
+
+test.each(['tomorrow 9 am', '9am CET', '9am monday'])('reschedule --at %s without quotes changes nothing', async at => {
+  const before = await on.jobs.get('report');
+
+  const { code, err } = await operator.types('reschedule', 'report', '--at', ...at.split(' '), '--yes');
+
+  expect([code, err]).toEqual([1, expect.stringContaining('put the time in quotes')]);
+  expect(await on.jobs.get('report')).toEqual(before);
+});
+
+test('a period that ends before it starts is refused with both instants', async () => {
+  const { code, err } = await operator.types('list', '--since', '2020-01-02T00:00Z', '--before', '2020-01-01T23:00Z');
+
+  expect([code, err]).toEqual([2, expect.stringMatching(/--since .*2020-01-02T00:00.*--before .*2020-01-01T23:00/)]);
 });
 
 test('an inapplicable action names the alternative and exits with 1', async () => {
@@ -75,7 +99,7 @@ test('a retry says that another job has the dedupe key', async () => {
   await failJob(on, aSubmission({ id: 'old', dedupe: { key: 'k' }, maxAttempts: 1 }));
   await on.jobs.submit(aSubmission({ dedupe: { key: 'k' } }));
 
-  expect(await operator.types('retry', 'old')).toMatchObject({
+  expect(await operator.types('retry', 'old', '--attempts=new')).toMatchObject({
     code: 1,
     out: expect.stringContaining('dedupe key'),
   });
@@ -145,7 +169,7 @@ test('with --json, stdout is one document', async () => {
   expect(JSON.parse(out)).toEqual({ matched: 1, affected: 1 });
   expect(err).toContain('shop: 1 unfinished job named report.build would be cancelled.');
 
-  const single = await operator.types('retry', 'a', 'nix', '--yes', '--json');
+  const single = await operator.types('retry', 'a', 'nix', '--attempts=new', '--yes', '--json');
   expect(JSON.parse(single.out)).toEqual({
     jobs: [
       { id: 'a', scope: '', answer: 'queued' },
@@ -179,9 +203,12 @@ test.each([
     'Invalid --state "succeeded" for `cancel`. Use one of: awaiting, queued, running, failed,',
   ],
   [['purge', '--state', 'succeeded', '--yes', '--database', 'shop'], 'add --scope NAME'],
-  [['retry', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],
-  [['retry', '--since', 'last week'], 'Invalid --since "last week". Use a duration'],
-  [['retry', '--state', 'failed', '--yes'], 'add `--attempts new`, or `--attempts remaining`'],
+  [['cancel', '--limit', '0'], 'Invalid --limit "0". Use an integer from 1 to 999999999.'],
+  [['cancel', '--since', 'last week'], 'Invalid --since "last week". Use a duration'],
+  [['retry', '--state', 'failed', '--yes'], 'add `--attempts new` to grant new attempts, or `--attempts remaining`'],
+  [['retry', 'a'], 'add `--attempts new`'],
+  [['cancel', '--since', '1h', '--before', '1h', '--yes'], 'The period is empty'],
+  [['messages', '--since', '1h', '--before', '2h'], 'The period is empty'],
   [['retry', 'a', '--attempts', '3'], 'Use one of: new, remaining.'],
   [['retry', 'a', '--attempts', 'remaining', '--redo', 'charge'], 'only with new attempts'],
   [['cancel', '--subject', 'reset:‹hidden›', '--yes'], 'has a masked value'],

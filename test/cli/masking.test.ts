@@ -22,7 +22,7 @@ beforeEach(async () => {
 });
 
 test.each([
-  ['list'], ['list --json'], ['find refused'], ['show a'], ['show a --json'], ['retry --name log-in'], ['cancel a b'],
+  ['list'], ['list --json'], ['find refused'], ['show a'], ['show a --json'], ['retry --attempts new --name log-in'], ['cancel a b'],
 ])('`%s` masks the secrets of the original and of the edited payload', async command => {
   const { out, err } = await operator.types(...command.split(' '));
 

@@ -1,7 +1,7 @@
 import type { ShownJob, ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { epochMsOf, type Instant } from '../../core/input/instant.ts';
 import { activeStates, type BulkAnswer, type BulkOptions, type JobFilter, type JobState } from '../../index.ts';
-import { exitCodes, usageError, type ExitCode } from '../cli-error.ts';
+import { CliError, exitCodes, usageError, type ExitCode } from '../cli-error.ts';
 import { explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
 import type { Options, OptionValues } from '../options/option.ts';
 import { parseTime } from '../options/parse-time.ts';
@@ -414,13 +414,20 @@ export const reschedule: Command = {
   examples: ['reschedule order-77:reminder --at 2h', 'reschedule order-77:reminder --at 2026-12-24T09:00'],
   isReadOnly: false,
   run: async invocation => {
-    const { args, values, terminal } = invocation;
+    const { args, values, terminal, shown } = invocation;
     const time = values.text('at');
     if (args.length === 0 || time === undefined) {
       throw usageError(`Specify job IDs and --at, for example: ${reschedule.examples[0]}`);
     }
     const now = terminal.now();
     const at = parseTime('at', time, now);
+    // An unknown id may be the rest of an unquoted time, as in `--at 9am monday`.
+    for (const id of args) {
+      if ((await locateJob(shown, id, values.text('scope'))) === null) {
+        const message = `Nothing was changed. Job ${id} was not found. If that is part of the time, put the time in quotes.`;
+        throw new CliError('NOT_FOUND', exitCodes.problemFound, message);
+      }
+    }
     const resultTexts = {
       rescheduled: at.getTime() > now ? `✓ is rescheduled to ${formatTime(at, now)}` : '✓ is rescheduled to now',
       not_waiting: 'is running or has finished',

@@ -37,7 +37,7 @@ const retry: Change = {
     ...childrenOption,
     attempts: {
       value: 'WHICH',
-      summary: '`new` (the default), or only the `remaining` ones. Required with --yes and a filter.',
+      summary: '`new` (the default), or only the `remaining` ones. Required with --yes or without a terminal.',
     },
     redo: { value: 'STEP', isList: true, summary: 'Forgets this step, so that it runs again. Requires one job ID.' },
   },
@@ -71,14 +71,15 @@ const retryWithRemaining: Change = {
 };
 
 /** @throws CliError */
-function retryFor({ args, values }: Invocation): Change {
+function retryFor({ args, values, terminal }: Invocation): Change {
   if (values.has('redo') && args.length !== 1) {
     throw usageError('--redo requires exactly one job ID, for example: retry order-77 --redo labels');
   }
-  // Nobody reads a script's preview, and one that runs regularly would retry the same jobs beyond any `maxAttempts`.
-  if (args.length === 0 && values.has('yes') && !values.has('attempts')) {
+  // A script that runs regularly would retry the same jobs beyond any `maxAttempts`. `--redo` leaves no choice.
+  const isScript = values.has('yes') || terminal.ask === null;
+  if (isScript && !values.has('attempts') && !values.has('redo')) {
     throw usageError(
-      'Nothing was changed. With --yes and a filter, add `--attempts new`, or `--attempts remaining` to skip the jobs that have none left.',
+      'Nothing was changed. With --yes or without a terminal, add `--attempts new` to grant new attempts, or `--attempts remaining` to skip the jobs that have none left.',
     );
   }
 

@@ -10,7 +10,7 @@ import {
 import { usageError } from '../cli-error.ts';
 import type { Printer } from '../output/printer.ts';
 import type { OptionValues, Options } from './option.ts';
-import { parseTime } from './parse-time.ts';
+import { periodOf } from './period.ts';
 
 /** The filters of `list`, and of every command that changes jobs. */
 export const filterOptions: Options = {
@@ -40,7 +40,7 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
     values.text('scope'),
     values.text('text'),
   ];
-  const [since, before] = [values.text('since'), values.text('before')];
+  const { since, before } = periodOf(values, now);
   const event = areAllFinished(states) ? 'finished' : 'created';
 
   return {
@@ -51,8 +51,8 @@ export function jobFilterOf(values: OptionValues, now: number, defaultStates: re
     ...(text !== undefined && { text }),
     ...(values.has('subject') && { subject: values.text('subject')! }),
     ...(values.has('reason') && { reasons: oneOf<FailureReason>(values, 'reason', failureReasons) }),
-    ...(since !== undefined && { [`${event}From`]: parseTime('since', since, now) }),
-    ...(before !== undefined && { [`${event}Before`]: parseTime('before', before, now) }),
+    ...(since !== undefined && { [`${event}From`]: since }),
+    ...(before !== undefined && { [`${event}Before`]: before }),
     ...(values.has('metadata') && { metadata: parseMetadata(values.list('metadata')!) }),
   };
 }

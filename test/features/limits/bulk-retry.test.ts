@@ -184,7 +184,7 @@ forEachDriver(driver => {
   test('the command line keeps the order of ids that are given newest first', async () => {
     await someEntries(3);
 
-    await operator.types('retry', ...idsUpTo(3).reverse(), '--yes');
+    await operator.types('retry', '--attempts=new', ...idsUpTo(3).reverse(), '--yes');
 
     expect(requeued).toEqual(idsUpTo(3));
   });
