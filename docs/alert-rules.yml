@@ -35,11 +35,31 @@ groups:
             or increase(messaging_process_duration_count[3m])
           )
 
+      # Shows that an outage is over if the job type has been idle since, so that it has no ratio.
+      - record: mikro_orm_jobs:failures:increase4m
+        expr: |
+          sum by (messaging_destination_name) (
+            (
+              max_over_time(messaging_process_duration_count{error_type!=""}[4m])
+              unless messaging_process_duration_count offset 4m
+            )
+            or increase(messaging_process_duration_count{error_type!=""}[4m])
+            or (max_over_time(mikro_orm_jobs_recovered_total[4m]) unless mikro_orm_jobs_recovered_total offset 4m)
+            or increase(mikro_orm_jobs_recovered_total[4m])
+          )
+
+      # Over a tenth fails, at least three times, and it either goes on or has used up the retries of three jobs.
       - alert: JobAttemptsFailing
         expr: |
           sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""})
           / sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m) > 0.1
           and sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""}) >= 3
+          and (
+            mikro_orm_jobs:failures:increase4m > 0
+            or sum by (messaging_destination_name) (
+              mikro_orm_jobs:results:increase10m{error_type=~"attempts_exhausted|permanent_error"}
+            ) >= 3
+          )
           unless mikro_orm_jobs:successes:ratio3m > 0.9
         for: 5m
         labels:
@@ -48,6 +68,19 @@ groups:
           summary: >-
             {{ $value | humanizePercentage }} of the attempts of {{ $labels.messaging_destination_name }} fail. Read its
             errors in the dashboard and fix their cause. Pause a job's queue if that takes longer than its retries.
+
+      # Reports an outage with too few attempts for JobAttemptsFailing, such as that of a job that runs every five minutes.
+      - alert: NoAttemptSucceeds
+        expr: |
+          sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""}) > 0
+          unless sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type=""}) > 0
+        for: 20m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            Every attempt of {{ $labels.messaging_destination_name }} has failed for 20 minutes. Read its errors in the
+            dashboard and fix their cause.
 
       - alert: JobQueueLate
         expr: |
@@ -70,6 +103,18 @@ groups:
           summary: >-
             No executor is running, so no job starts and no cron job fires. Check that the workers run, and that
             Prometheus scrapes them.
+
+      - alert: ConsumerGone
+        expr: |
+          max by (messaging_destination_name) (max_over_time(mikro_orm_jobs_consumer_up[1d])) == 1
+          unless on (messaging_destination_name) mikro_orm_jobs_consumer_up == 1
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            No process runs the consumer {{ $labels.messaging_destination_name }}, so its messages stay in the broker. Start
+            it. If you have removed or renamed it, silence this alert for a day.
 
       - alert: JobKeyHeld
         expr: max(mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem="key_blocked"}) == 1
@@ -107,7 +152,7 @@ groups:
           max by (messaging_mikro_orm_jobs_problem) (
             mikro_orm_jobs_problems{
               messaging_mikro_orm_jobs_problem!~"key_blocked|messages_held|messages_stopped|jobs_failed|messages_dead_lettered",
-              messaging_mikro_orm_jobs_problem!~"jobs_unserved|queue_stalled"
+              messaging_mikro_orm_jobs_problem!~"jobs_unserved|queue_stalled|recurring_unserved"
             }
           ) == 1
         for: 5m
@@ -117,6 +162,17 @@ groups:
           summary: >-
             The health check reports {{ $labels.messaging_mikro_orm_jobs_problem }}. Run `mikro-orm-jobs status` for the
             details, and look the code up in docs/reference/operations.md.
+
+      # Only a warning, because the queue may be paused or scaled to zero. JobQueueLate pages once a job has to wait.
+      - alert: CronJobUnserved
+        expr: max(mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem="recurring_unserved"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            No running executor handles the job of a schedule, or accepts its payload. Find it with `mikro-orm-jobs status`,
+            and then deploy its handler, or change or remove the schedule.
 
       # Reports what JobAttemptsFailing misses, such as a daily job that fails once. It lasts for up to 24 hours.
       - alert: DeadLetters

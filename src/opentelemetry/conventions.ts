@@ -19,7 +19,6 @@ export const attributes = {
   failedJobId: 'messaging.mikro_orm_jobs.failed_job_id',
   outcome: 'messaging.mikro_orm_jobs.outcome',
   state: 'messaging.mikro_orm_jobs.state',
-  key: 'messaging.mikro_orm_jobs.key',
   problem: 'messaging.mikro_orm_jobs.problem',
 } as const;
 
@@ -42,6 +41,7 @@ export const metricNames = {
   demand: 'mikro_orm_jobs.demand',
   running: 'mikro_orm_jobs.executor.running',
   limit: 'mikro_orm_jobs.executor.limit',
+  consumerUp: 'mikro_orm_jobs.consumer.up',
   relayLag: 'mikro_orm_jobs.relay.lag',
   heldWaiting: 'mikro_orm_jobs.held_key.waiting',
   heldSince: 'mikro_orm_jobs.held_key.since',

@@ -25,8 +25,8 @@ export interface Load {
   readonly isRead: boolean;
   readonly queues: ReadonlyMap<string, QueueLoad>;
   readonly messageLagS: number;
-  /** Includes keys that have been freed, with zeros. */
-  readonly heldKeys: readonly HeldKey[];
+  /** Null if the query has failed. */
+  readonly heldKeys: readonly HeldKey[] | null;
 }
 
 /** A source of gauge values: a `Jobs` that has executors (workers), consumers, an outbox relay or `alwaysReport`. */
@@ -36,6 +36,8 @@ export interface GaugeSource {
   readonly running: number;
   /** The sum of the concurrency limits of its executors. */
   readonly limit: number;
+  /** Whether each consumer is started. Stopped ones stay, because SDKs keep reporting the last value of a series. */
+  readonly consumers: ReadonlyMap<string, boolean>;
   /** Once `isActive` is false, it reports empty queues. */
   load(): Promise<Load>;
   /** A value for each problem code: 1 while `jobs.health()` reports that problem, and 0 after it has ended. */
@@ -65,9 +67,10 @@ export function observeGauges(meter: Meter): void {
   const paused = gauge(metricNames.paused, '{queue}', '1 while a queue with due or running jobs is paused.');
   const demand = gauge(metricNames.demand, '{job}', 'Number of handlers that the queue can keep busy.');
   const up = gauge(metricNames.up, '{process}', '1 while this process reads its gauges from the database, else 0.');
+  const consumerUp = gauge(metricNames.consumerUp, '{process}', '1 while this process runs the consumer, then 0.');
   const relayLag = gauge(metricNames.relayLag, 's', 'Wait time of the oldest due outbox message.');
-  const heldWaiting = gauge(metricNames.heldWaiting, '{job}', 'Number of jobs that wait behind a held key.');
-  const heldSince = gauge(metricNames.heldSince, 's', 'Unix time since which a key is held, then 0.');
+  const heldWaiting = gauge(metricNames.heldWaiting, '{job}', 'Number of jobs that wait behind held keys.');
+  const heldSince = gauge(metricNames.heldSince, 's', 'Unix time since which the oldest key is held, else 0.');
   const problems = gauge(metricNames.problems, '{problem}', '1 while the health check reports this problem, then 0.');
 
   meter.addBatchObservableCallback(
@@ -81,6 +84,10 @@ export function observeGauges(meter: Meter): void {
       observed.filter(source => !source.isActive).forEach(source => sources.delete(source));
       result.observe(running, sumOf(observed.map(source => source.running)));
       result.observe(limit, sumOf(observed.map(source => source.limit)));
+      for (const name of new Set(observed.flatMap(source => [...source.consumers.keys()]))) {
+        const isUp = observed.some(source => source.consumers.get(name));
+        result.observe(consumerUp, Number(isUp), { [attributes.destination]: name });
+      }
 
       const [loads, reports] = await Promise.all([
         Promise.all(observed.map(source => source.load())),
@@ -102,16 +109,19 @@ export function observeGauges(meter: Meter): void {
         result.observe(lag, Math.max(...found.map(each => each.lagS)), labels);
         result.observe(paused, Math.max(...found.map(each => each.paused)), labels);
       }
-      for (const { key, scope, id, waiting, since } of loads.flatMap(load => load.heldKeys)) {
-        const holder = { [attributes.key]: key, [attributes.scope]: scope, [attributes.messageId]: id };
-        result.observe(heldWaiting, waiting.count, holder);
-        result.observe(heldSince, since.getTime() / 1000, holder);
+      // These gauges have no attributes, because keys, scopes and ids may be personal data.
+      if (loads.every(load => load.heldKeys !== null)) {
+        // Two `Jobs` on one database report the same keys.
+        const all = loads.flatMap(load => load.heldKeys!);
+        const held = [...new Map(all.map(each => [JSON.stringify([each.key, each.scope, each.id]), each])).values()];
+        result.observe(heldWaiting, sumOf([0, ...held.map(each => each.waiting.count)]));
+        result.observe(heldSince, held.length && Math.min(...held.map(each => each.since.getTime())) / 1000);
       }
       result.observe(relayLag, Math.max(...loads.map(load => load.messageLagS)));
       const areRead = loads.filter((_, index) => active.includes(observed[index]!)).map(load => load.isRead);
       result.observe(up, areRead.length > 0 && !areRead.includes(false) ? 1 : 0);
     },
-    [running, limit, backlog, lag, paused, demand, up, relayLag, heldWaiting, heldSince, problems],
+    [running, limit, backlog, lag, paused, demand, up, consumerUp, relayLag, heldWaiting, heldSince, problems],
   );
 }
 
@@ -125,7 +135,7 @@ function sumOf(numbers: readonly number[]): number {
 const minReadIntervalMs = 30_000;
 /** The maximum time that a collection waits for a busy database. */
 const timeoutMs = 5000;
-/** Bounds the memory for empty queues and freed keys, because an application may generate queue names. */
+/** Bounds the memory for empty queues, because an application may generate queue names. */
 const maxEmptyQueues = 1000;
 
 /** Reads the queue backlog and outbox lag of a `Jobs`, for the gauges. */
@@ -136,7 +146,6 @@ export class LoadReader {
   #previous: Promise<Load | null> = Promise.resolve(null);
   /** The queues that have been reported. The one that has been empty for the longest time comes first. */
   #knownQueues: readonly string[] = [];
-  #knownKeys: readonly HeldKey[] = [];
 
   constructor(jobs: MeasuredJobs) {
     this.#jobs = jobs;
@@ -163,7 +172,7 @@ export class LoadReader {
     if (load !== null) return this.#withKnown(load, emptyQueue);
 
     const queues = new Map(this.#knownQueues.map(queue => [queue, unknownQueue]));
-    return { isRead: false, queues, messageLagS: unknown, heldKeys: [] };
+    return { isRead: false, queues, messageLagS: unknown, heldKeys: null };
   }
 
   /**
@@ -205,15 +214,7 @@ export class LoadReader {
     this.#knownQueues = [...empty.slice(-maxEmptyQueues), ...load.queues.keys()];
     const queues = new Map([...empty.map(queue => [queue, ofEmptyQueue] as const), ...load.queues]);
 
-    const { heldKeys } = load;
-    const freed = this.#knownKeys
-      .filter(
-        known => !heldKeys.some(({ key, scope, id }) => key === known.key && scope === known.scope && id === known.id),
-      )
-      .map(known => ({ ...known, waiting: { count: 0, isMore: false }, since: new Date(0) }));
-    this.#knownKeys = [...freed.slice(-maxEmptyQueues), ...heldKeys];
-
-    return { ...load, queues, heldKeys: this.#knownKeys };
+    return { ...load, queues };
   }
 }
 

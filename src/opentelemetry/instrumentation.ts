@@ -78,6 +78,7 @@ export function openTelemetry(options: OpenTelemetryOptions = {}): Telemetry {
 /** The telemetry hooks that one `Jobs` instance calls. They record its spans and metrics. */
 class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly heldMessages: GaugeSource['heldMessages'];
+  readonly consumers = new Map<string, boolean>();
   readonly #jobs: MeasuredJobs;
   readonly #attempts: Attempts;
   readonly #limits = new ExecutorLimits();
@@ -119,7 +120,8 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     this.#load = new LoadReader(jobs);
     this.#problems = new ProblemReader(jobs);
     this.heldMessages = heldMessageReader(jobs);
-    jobs.onMessaging(isActive => {
+    jobs.onMessaging((isActive, started) => {
+      for (const name of [...this.consumers.keys(), ...started]) this.consumers.set(name, started.includes(name));
       this.#isMessaging = isActive;
       this.#problems.expire();
       this.#report();

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { messagingProblemsOf } from '../../src/core/events/problems.ts';
 import {
   defineJob,
   defineWorkflow,
@@ -159,6 +160,36 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
         expect(scrapes.fired()).toEqual(['DeadLetters jobs_failed']);
       });
 
+      test('a job that runs every five minutes and always fails', async () => {
+        await minutes(22, minute => minute % 5 === 0 && sendMails(1, () => Promise.reject(new PermanentError('401'))));
+
+        expect(scrapes.fired()).toEqual(['DeadLetters jobs_failed', 'NoAttemptSucceeds mail']);
+      });
+
+      test('consumers that have stopped or died, but not one that a new process runs', async () => {
+        const consume = (name: string) => messagingProblemsOf(jobs).reporter(name);
+        const [stopped, ...others] = ['stopped', 'died', 'moved'].map(consume);
+        started.push({ stop: async () => others.forEach(each => each.close()) });
+        await minutes(2);
+        stopped!.close();
+        await minutes(11);
+        expect(scrapes.fired()).toEqual(['ConsumerGone stopped']);
+
+        await deploy();
+        const moved = consume('moved');
+        await minutes(11).finally(() => moved.close());
+
+        expect(scrapes.fired()).toEqual(['ConsumerGone died', 'ConsumerGone stopped']);
+      });
+
+      test('a schedule whose queue has no executor, without paging', async () => {
+        await jobs.recurring.upsert('yearly', { cron: '@yearly', job: mail.create(null) });
+        await minutes(7);
+
+        expect(scrapes.fired()).toEqual(['CronJobUnserved']);
+        expect(scrapes.query('ALERTS{severity="critical"}')).toEqual({});
+      });
+
       test('a backlog behind a busy executor', async () => {
         const heard = new EventRecorder(jobs.events);
         await submit(mail, 3);
@@ -243,6 +274,18 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
         await minutes(11, minute => sendMails(2, minute === 2 || minute === 3 ? fail : undefined));
 
         expect(scrapes.fired()).toEqual([]);
+      });
+
+      test('a nightly run whose failed attempts all succeed at their retry', async () => {
+        let calls = 0;
+        const work = () => (calls++ < 3 ? fail() : undefined);
+        await minutes(2);
+        await sendMails(10, work);
+        on.clock.advance(10_000);
+        await run(jobs.handler(mail, work));
+        await minutes(22);
+
+        expect([calls, scrapes.fired()]).toEqual([13, []]);
       });
 
       test('snoozes, waits and cancellations', async () => {

@@ -17,10 +17,15 @@ const measured: MeasuredJobs = {
   isRelaying: () => state.isRunning,
   isClosed: () => false,
   messageLagMs: async () => state.queues.length * 600_000,
-  heldKeys: async () =>
-    state.queues
-      .slice(0, 1)
-      .map(key => ({ key, scope: '', id: 'a1', waiting: { count: 7, isMore: false }, since: new Date(5000) })),
+  async heldKeys() {
+    const holder = (n: number) => ({ key: `ann-${n}@example.org`, scope: 'ann-scope', id: `ann-job-${n}` });
+    const keys = [4, 3].map(n => ({
+      ...holder(n),
+      waiting: { count: n, isMore: false },
+      since: new Date((n + 2) * 1000),
+    }));
+    return state.queues.length > 0 ? keys : [];
+  },
   running: async () => [],
   queueSettings: async () => [],
   problems: async () => [],
@@ -87,6 +92,13 @@ test('while the database is silent, the queues are unknown, and a held key stays
   await collect();
 
   expect(await collect()).toMatchObject({ ...waiting, backlog: -1, lag: -1, demand: -1, 'relay.lag': -1, up: 0 });
+});
+
+test('held keys are reported without their names, and once for two `Jobs` on one database', async () => {
+  openTelemetry()(measured).detached(() => {});
+
+  expect(await collect()).toMatchObject({ 'held_key.waiting': 7, 'held_key.since': 5 });
+  expect(JSON.stringify((await reader.collect()).resourceMetrics.scopeMetrics)).not.toContain('ann-');
 });
 
 test("a consumer's held keys are counted without their names, and return to zero", async () => {

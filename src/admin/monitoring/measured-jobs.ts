@@ -28,6 +28,6 @@ export function measuredJobsOf(
       return checks.storage.status === 'down' ? ['storage_down'] : problems;
     },
     heldMessageKeys: () => withStores('telemetry', async ({ inbox }) => (await heldMessageKeys(inbox, clock)).keys),
-    onMessaging: listener => void messaging.subscribe(() => listener(messaging.isActive)),
+    onMessaging: listener => void messaging.subscribe(() => listener(messaging.isActive, messaging.consumers)),
   };
 }

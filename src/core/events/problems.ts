@@ -95,17 +95,23 @@ export interface ProblemReporter extends Pick<Problems, 'report' | 'clear'> {
 
 /** The current problems of the consumers and relays of one `Jobs`, and the number of its executors that can't start. */
 export class MessagingProblems {
-  readonly #sources = new Set<Problems>();
+  /** With the consumer's name, if the source is one. */
+  readonly #sources = new Map<Problems, string | undefined>();
   readonly #listeners = new Set<() => void>();
   #unstartedExecutors = 0;
 
   get current(): ExecutorProblem[] {
-    return [...this.#sources].flatMap(({ current }) => current);
+    return [...this.#sources.keys()].flatMap(({ current }) => current);
   }
 
   /** Whether a consumer or relay is started. */
   get isActive(): boolean {
     return this.#sources.size > 0;
+  }
+
+  /** The names of the started consumers. */
+  get consumers(): string[] {
+    return [...this.#sources.values()].filter(name => name !== undefined);
   }
 
   /** They have no row in the database in which to store a problem. */
@@ -120,9 +126,9 @@ export class MessagingProblems {
   }
 
   /** Each consumer and relay has its own reporter, so that it can't clear another one's problem. */
-  reporter(): ProblemReporter {
+  reporter(consumer?: string): ProblemReporter {
     const problems = new Problems(() => this.#changed());
-    this.#sources.add(problems);
+    this.#sources.set(problems, consumer);
     this.#changed();
 
     return {

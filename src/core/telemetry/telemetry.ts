@@ -38,9 +38,9 @@ export interface MeasuredJobs {
   heldMessageKeys(): Promise<readonly HeldMessageKey[]>;
   /**
    * Calls `listener` when a consumer or relay starts or stops, or its problems change. `isActive`: one of them is
-   * started.
+   * started. `consumers`: the names of the started consumers.
    */
-  onMessaging(listener: (isActive: boolean) => void): void;
+  onMessaging(listener: (isActive: boolean, consumers: readonly string[]) => void): void;
 }
 
 /** A message that `jobs.unitOfWork.consume()` is about to handle. */
