@@ -64,6 +64,9 @@ export interface FailedGroupsOption {
 export const deadStates = ['failed', 'interrupted', 'cancelled'] as const;
 export type DeadState = (typeof deadStates)[number];
 
+/** How many dead letters an overview or a page groups. Both are polled, and take time in proportion to it. */
+export const maxPolled = 2000;
+
 const maxExamples = 5;
 const scanBatchSize = 250;
 /** Precedes an error's class and code in a group's id, where other groups have a hash. */
@@ -82,7 +85,7 @@ type IdFields = readonly [
 /** Groups the `newest` most recently finished jobs that match the filter. */
 export async function groupsOf(store: JobLister, filter: JobFilter, newest: number): Promise<DeadLetterGroups> {
   // A scan gives each state an equal share, although one state usually has nearly all dead letters.
-  const examine = Math.max(newest, maxCount) * (filter.states?.length ?? 1);
+  const examine = Math.max(newest * (filter.states?.length ?? 1), maxCount);
   const request = { order: 'ended', after: null, limit: newest, examine, listed: maxExamples } as const;
   const { jobs, next, searchedTo } = await store.searchBriefly(filter, request);
   const end = next === null ? null : (searchedTo ?? next.at);

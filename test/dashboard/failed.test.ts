@@ -107,10 +107,10 @@ test('a time filter excludes earlier failures from the groups and from their act
 });
 
 test('past the scan limit, counts are shown as inexact, with a link to earlier jobs', async () => {
-  await insertMany(on.orm, 'old', 10_003, { state: 'failed', name: `case when i <= 3 then 'rare' else 'common' end` });
+  await insertMany(on.orm, 'old', 2003, { state: 'failed', name: `case when i <= 3 then 'rare' else 'common' end` });
   await on.orm.em.fork().execute('update durable_job set finished_at = finished_at * 1000');
 
-  expect(textOf((await visitor.get({ page: 'failed' })).text)).toContain('common@1 10,000+');
+  expect(textOf((await visitor.get({ page: 'failed' })).text)).toContain('common@1 2,000+');
   expect(textOf((await visitor.get(await addressOf('Search further'))).text)).toContain('rare@1 3 ');
 });
 

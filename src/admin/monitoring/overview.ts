@@ -5,7 +5,6 @@ import { errorText } from '../../core/basics/error-text.ts';
 import { SchemaMissingError } from '../../core/basics/errors.ts';
 import { checkKnown } from '../../core/basics/known-options.ts';
 import {
-  maxCount,
   type ExecutorProblem,
   type ExecutorSnapshot,
   type JobFilter,
@@ -28,7 +27,13 @@ import { checkedInstant } from '../../core/job/option-checks.ts';
 import type { JobSnapshot } from '../../core/job/snapshot.ts';
 import { serves, unservedSchedules } from '../../core/monitoring/unserved-jobs.ts';
 import { isDeclared } from '../../core/recurring/recurring-options.ts';
-import { failedGroups, groupsOf, type DeadLetterGroups, type FailedGroupsOption } from '../dead-letter-groups.ts';
+import {
+  failedGroups,
+  groupsOf,
+  maxPolled,
+  type DeadLetterGroups,
+  type FailedGroupsOption,
+} from '../dead-letter-groups.ts';
 import { readKeyFacts, type KeyFacts, type LimitKeyCounts } from '../limits/key-facts.ts';
 import type { ControlStores } from '../with-stores.ts';
 import { countOf, maxCounted, type Problem } from './problems.ts';
@@ -105,7 +110,7 @@ export function limitsOf({ maxLag, maxMessageLag = '5m', failedSince }: Overview
     failedSince: dateOf(
       failedSince === undefined ? Math.max(0, clock.now() - dayMs * 1000) : checkedInstant('failedSince', failedSince),
     ),
-    failedJobs: maxCount,
+    failedJobs: maxPolled,
   };
 }
 

@@ -41,11 +41,12 @@ function firstIssueOf(error: string): string | undefined {
   return firstLine(`${label}${field}${message}`).toWellFormed().replaceAll('\0', '\ufffd');
 }
 
-function parsed(json = ''): unknown {
+function parsed(json: string | undefined): unknown {
   try {
-    return JSON.parse(json);
+    // Most errors have no issue, and an exception for each would double the time that grouping takes.
+    return json && JSON.parse(json);
   } catch {
-    // The value is missing, or a cut or a mask has removed a part of it.
+    // A cut or a mask has removed a part of the value.
     return undefined;
   }
 }

@@ -1,7 +1,7 @@
 import { errorKind } from '../../../core/input/error-kind.ts';
 import { groupPattern } from '../../../core/input/error-pattern.ts';
 import type { DeadLetterGroup, DeadLetterGroups } from '../../../index.ts';
-import { errorOf, failedGroups, groupsByKind, type FailedGroupsOption } from '../../dead-letter-groups.ts';
+import { errorOf, failedGroups, groupsByKind, maxPolled, type FailedGroupsOption } from '../../dead-letter-groups.ts';
 import { deadLetterFilter, type ListFilter } from '../queries/list-filter.ts';
 import { cachedIfLarge } from '../queries/state-counts.ts';
 import { allowedFilter } from './job-lists.ts';
@@ -15,7 +15,7 @@ export interface ShownGroups extends DeadLetterGroups {
 }
 
 export interface GroupOptions {
-  /** Lets large counts come from the cache that all users share. */
+  /** Set by a page, which groups fewer jobs, and takes large counts from the cache that all users share. */
   readonly now?: Date;
   /** The range of groups that will be displayed. The others get only a class and code, which saves reading a payload. */
   readonly displayed?: readonly [start: number, end: number];
@@ -41,7 +41,7 @@ export async function shownGroups(
   const { admin, deadLetters } = source.for(scope);
   const filter = { ...deadLetterFilter(allowedFilter(source.reader, given)), ...(scope !== null && { scope }) };
   const read = async () => {
-    const { groups, searchedTo } = await deadLetters.groups(filter);
+    const { groups, searchedTo } = await deadLetters.groups({ ...filter, ...(now && { newest: maxPolled }) });
     // A copy has no `members`, which would fill the cache with thousands of errors.
     const copies = (mayReadPayloads ? groups : groupsByKind(groups)).map(group => {
       return { ...group, error: group.members ? errorOf(group.members[0]!) : null };
