@@ -49,7 +49,7 @@ import {
   toDetails,
   type BriefRow,
 } from '../sql/search/queries.ts';
-import type { SearchStatements } from '../sql/search/search-statements.ts';
+import type { SearchStatements, SoughtKey } from '../sql/search/search-statements.ts';
 import { readTogether, type Session } from '../sql/session.ts';
 import type { Selected } from '../sql/statement.ts';
 import { pruneStatistics, readStatistics, toPeriodCounts, writeStatistics } from '../sql/statistics.ts';
@@ -146,14 +146,14 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
 
   async detailsOfAll(keys: readonly JobKey[], maxBytes?: number): Promise<JobDetails[]> {
     const { read, tables } = this.#searching;
-    // A union of lookups uses the primary key whatever the statistics say, which a list of keys doesn't.
-    const lookups = keys
-      .map(hashedKey)
-      .map(key =>
-        maxBytes === undefined ? readDetails(tables, key) : readPayloads(tables, this.#byteLength, key, maxBytes),
-      );
+    if (keys.length === 0) return [];
 
-    return keys.length === 0 ? [] : (await read(unionAll(lookups))).map(toDetails);
+    const lookup = (key: SoughtKey) =>
+      maxBytes === undefined ? readDetails(tables, key) : readPayloads(tables, this.#byteLength, key, maxBytes);
+    // A union of lookups uses the primary key whatever the statistics say, which a list of keys doesn't.
+    const hashed = keys.map(hashedKey);
+
+    return (await read(this.#statements.forEachKey?.(hashed, lookup) ?? unionAll(hashed.map(lookup)))).map(toDetails);
   }
 
   async family(key: JobKey, limit: number): Promise<JobFamily> {

@@ -52,9 +52,7 @@ describe.each(databases.filter(({ database }) => database.isMeasurable))('on $dr
           costs.push([name, cost]);
         }
 
-        // MariaDB also counts each read of the temporary tables in which it groups the five rows.
-        const limitOf = (name: string) => (name === 'dead letter groups' ? 200 : 100);
-        expect(costs.filter(([name, most]) => most === 0 || most > limitOf(name))).toEqual([]);
+        expect(costs.filter(([, most]) => most === 0 || most > 100)).toEqual([]);
       } finally {
         await dropOrm(orm);
       }

@@ -1,7 +1,7 @@
 import { regExpSource } from '../../../core/input/search.ts';
 import { isBatch } from '../dependencies.ts';
 import { beforeAllLanes } from '../dialect.ts';
-import { foundColumns, snapshotColumns, type FoundJobRow } from '../job-row.ts';
+import { foundColumns, snapshotColumns, type FoundJobRow, type RowKey } from '../job-row.ts';
 import { isInBatchOf } from '../search/filters.ts';
 import { afterCursor, allLanes, byCreationTime, jobsOfSet, orders } from '../search/ranges.ts';
 import {
@@ -10,8 +10,9 @@ import {
   scopeHashes,
   type DuePage,
   type SearchStatements,
+  type SoughtKey,
 } from '../search/search-statements.ts';
-import { Raw, sql, type Statement } from '../statement.ts';
+import { Raw, sql, values, type Statement } from '../statement.ts';
 import { unionAll } from '../syntax.ts';
 import type { Tables } from '../tables.ts';
 import { dependenciesBy, fromDependencies } from './dependencies.ts';
@@ -34,6 +35,11 @@ export const postgresqlSearch: SearchStatements = {
   containsText: (column, text) => sql`lower(${column} collate "C") ~ ${regExpSource(text)}`,
   containsAny: (column, texts) => sql`lower(${column} collate "C") ~ ${texts.map(regExpSource).join('|')}`,
   digest: column => sql`hashtextextended(${column} collate "C", 0)`,
+  // The limit keeps the planner from turning the lookups into a join.
+  forEachKey: <Row>(keys: readonly RowKey[], query: (key: SoughtKey) => Statement<Row>) => sql<Row>`
+    select found.* from (${values(keys)}) as asked
+    cross join lateral (${query([new Raw('asked.column1'), new Raw('asked.column2')])} limit 1) as found
+  `,
   idsFrom: async (run, prefix) => {
     const [row] = await run(lastIdCharacter());
     const last = row!.last_character;

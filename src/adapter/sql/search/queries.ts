@@ -8,7 +8,7 @@ import { scopeHash } from '../../../core/job/option-checks.ts';
 import { traceContextOf } from '../../../core/job/trace-context.ts';
 import type { LaneKey, SqlDialect } from '../dialect.ts';
 import { groupedError } from '../grouped-error.ts';
-import { numberOrNull, snapshotColumns, toSnapshot, type RowKey, type SnapshotRow } from '../job-row.ts';
+import { numberOrNull, snapshotColumns, toSnapshot, type SnapshotRow } from '../job-row.ts';
 import { list, Raw, sql, type Selected, type Statement } from '../statement.ts';
 import { isStepOf } from '../steps.ts';
 import { unionAll } from '../syntax.ts';
@@ -16,7 +16,7 @@ import { columnsOf, type CountRow, type Flag, type Numeric, type TableRow, type 
 import type { Tables } from '../tables.ts';
 import { matching, type BatchLookups } from './filters.ts';
 import { fromRange, jobsOfSet, ofSubject, orders, type IndexRange, type SmallSet } from './ranges.ts';
-import type { SearchStatements } from './search-statements.ts';
+import type { SearchStatements, SoughtKey } from './search-statements.ts';
 
 export function countJobs(t: Tables, filter: JobFilter, search: SearchStatements) {
   const group = columnsOf('job', ['queue', 'name', 'version', 'state']);
@@ -112,13 +112,16 @@ export function briefSearch(search: SearchStatements, filter: JobFilter, listed:
   // The caller rechecks the metadata of each row.
   const texts = ['last_error', ...(filter.metadata === undefined ? [] : ['metadata'])];
   const digests = texts.map(name => search.digest(new Raw(name))).reduce((all, each) => sql`${all}, ${each}`);
-  const briefly = (found: Statement, order: Raw, limit: number) => sql<BriefRow>`
+  const columns = sql`${briefColumns}, ${groupedError('last_error')} as last_error`;
+  const each = (found: Statement, order: Raw) =>
+    sql<BriefRow>`select ${columns} from (${found}) as found order by ${order}`;
+  const merged = (found: Statement, order: Raw, limit: number) => sql<BriefRow>`
     select ${briefColumns}, last_error, case when nth = ${listed} then total - nth + 1 else 1 end as job_count
     from (
       select placed.*, row_number() over alike as nth,
         count(*) over (alike rows between unbounded preceding and unbounded following) as total
       from (
-        select ${briefColumns}, ${groupedError('last_error')} as last_error, row_number() over (order by ${order}) as place
+        select ${columns}, row_number() over (order by ${order}) as place
         from (${found}) as found
       ) as placed
       window alike as (
@@ -129,6 +132,8 @@ export function briefSearch(search: SearchStatements, filter: JobFilter, listed:
     where nth <= ${listed}
     order by place
   `;
+  // A subject has few jobs, for which the sorts cost more than they save.
+  const briefly = filter.subject === undefined ? merged : each;
 
   return {
     ...search,
@@ -248,7 +253,7 @@ const smallDetails = [
 ] as const; // prettier-ignore
 const detailColumns = columnsOf('job', ['payload', 'payload_override', 'result', ...smallDetails]);
 
-export function readDetails(t: Tables, [scopeHash, id]: RowKey) {
+export function readDetails(t: Tables, [scopeHash, id]: SoughtKey) {
   return sql`
     select ${snapshotColumns()}, ${detailColumns}
     from ${t.job}
@@ -260,7 +265,7 @@ export function readDetails(t: Tables, [scopeHash, id]: RowKey) {
 export function readPayloads(
   t: Tables,
   byteLength: SqlDialect['byteLength'],
-  [scopeHash, id]: RowKey,
+  [scopeHash, id]: SoughtKey,
   maxBytes: number,
 ) {
   const fits = sql`${byteLength(sql`payload`)} + coalesce(${byteLength(sql`payload_override`)}, 0) <= ${maxBytes}`;

@@ -30,6 +30,8 @@ export interface SearchStatements<R = FoundJobRow> extends TextFunctions, BatchL
   readonly maxSmallSetSize: number;
   /** A value that is equal only for identical texts under any collation, and is quick to sort. */
   digest(column: Raw): Statement;
+  /** Runs a query for one job with each key. Set if that is quicker to plan than a union of the queries. */
+  forEachKey?<Row>(keys: readonly RowKey[], query: (key: SoughtKey) => Statement<Row>): Statement<Row>;
   /** A range condition that covers all ids with the prefix and few others; null if the collation has no such range. */
   idsFrom(run: Run, prefix: string): Promise<Statement | null>;
   /**
@@ -61,6 +63,9 @@ export interface SearchStatements<R = FoundJobRow> extends TextFunctions, BatchL
    */
   dependencyGraph(t: Tables, key: RowKey, limit: number): Command<GraphRow>;
 }
+
+/** A job's primary key, or the columns of an enclosing query that hold it. */
+export type SoughtKey = RowKey | readonly [scopeHash: Raw, id: Raw];
 
 export type DueTimesRow = { readonly times: string | null; readonly share: Numeric };
 
