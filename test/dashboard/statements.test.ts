@@ -11,26 +11,28 @@ forEachDriver(driver => {
   const statements: string[] = [];
   const on = useJobs(driver, { debug: ['query'], colors: false, logger: text => void statements.push(text) });
 
+  /** Rows with a text are masked by their jobs' payloads, which one statement reads. */
+  const payloads = 1;
   /** With an empty cache. Every open tab reloads its page repeatedly, so these reads must be cheap. */
   const most: ReadonlyArray<readonly [string, Readonly<Record<string, string>>, number]> = [
-    ['the overview', { page: 'overview' }, 31],
+    ['the overview', { page: 'overview' }, 30],
     ['queues', { page: 'queues' }, 7],
     ['limit keys', { page: 'limits' }, 4],
     ['one limit key', { page: 'limits', key: 'shop:1' }, 4],
     ['executors', { page: 'executors' }, 3],
-    ['all jobs', { page: 'jobs' }, 6],
+    ['all jobs', { page: 'jobs' }, 6 + payloads],
     ['queued jobs', { page: 'jobs', view: 'waiting' }, driver === 'sqlite' ? 7 : 6],
     ['scheduled jobs', { page: 'jobs', view: 'scheduled' }, 7],
     ['retrying jobs', { page: 'jobs', view: 'retrying' }, 7],
-    ['the jobs of a scope', { page: 'jobs', unscoped: 'yes' }, 3],
-    ['failed jobs', { page: 'jobs', view: 'failed' }, 6],
-    ['jobs with a filter', { page: 'jobs', view: 'failed', queue: 'default' }, 6],
+    ['the jobs of a scope', { page: 'jobs', unscoped: 'yes' }, 3 + payloads],
+    ['failed jobs', { page: 'jobs', view: 'failed' }, 6 + payloads],
+    ['jobs with a filter', { page: 'jobs', view: 'failed', queue: 'default' }, 6 + payloads],
     ['a job that has failed', { page: 'job', scope: '', id: 'failed' }, 7],
     ['a job that waits for its turn', { page: 'job', scope: '', id: 'queued' }, 12],
     ['a scheduled job', { page: 'job', scope: '', id: 'later' }, 5],
-    ['a text search, which also looks for a subject', { page: 'jobs', view: 'failed', text: 'route' }, 4],
-    ['groups of failed jobs, and the payloads that mask them', { page: 'failed' }, 2],
-    ['the question before a bulk action', { page: 'bulk', do: 'bulk-retry', view: 'failed' }, 3],
+    ['a text search, which also looks for a subject', { page: 'jobs', view: 'failed', text: 'route' }, 4 + payloads],
+    ['groups of failed jobs', { page: 'failed' }, 1 + payloads],
+    ['the question before a bulk action', { page: 'bulk', do: 'bulk-retry', view: 'failed' }, 3 + payloads],
     ['the form for a payload', { page: 'edit', scope: '', id: 'failed' }, 1],
     ['recurring jobs', { page: 'recurring' }, 1],
     ['messages', { page: 'messages' }, 7],
@@ -104,8 +106,9 @@ forEachDriver(driver => {
     });
   }
 
-  test.each(most)('%s: a few reads, however many jobs there are', async (_, query, limit) => {
-    await failJob(on, aSubmission({ id: 'failed' }));
+  test.each(most)('%s: a few reads, however many jobs there are', async (title, query, limit) => {
+    // The metadata keeps a list from using the row that an earlier case has masked.
+    await failJob(on, aSubmission({ id: 'failed', metadata: { title } }));
     await on.jobs.submit([
       aSubmission({ id: 'queued' }),
       aSubmission({ id: 'later', notBefore: new Date('2031-01-01') }),
@@ -117,7 +120,7 @@ forEachDriver(driver => {
   });
 
   test.each([
-    ['overview', 26],
+    ['overview', 25],
     ['queues', 6],
   ])('%s: a single lane is counted in one statement', async (page, limit) => {
     await failJob(on, aSubmission({ id: 'failed' }));

@@ -1,12 +1,4 @@
-import {
-  applyBulkAction,
-  countsOf,
-  maxBatchSize,
-  planForList,
-  type BulkCounts,
-  type BulkPlan,
-  type BulkTarget,
-} from '../bulk-plan.ts';
+import { applyBulkAction, countsOf, maxBatchSize, planForList, type BulkCounts, type BulkPlan } from '../bulk-plan.ts';
 import { html, type Content, type Html } from '../html.ts';
 import { parseTimestamp } from '../queries/job-list.ts';
 import { linkWith } from '../links.ts';
@@ -64,7 +56,7 @@ export async function previewOf(context: Context, plan: BulkPlan, error?: string
       <ul class="bare">
         ${[dependents, ...consequences(plan, counts)].map(text => text && html`<li>${text}</li>`)}
       </ul>
-      ${await sampleTable(context, plan.targets)} ${confirmation(context, plan, counts, title)}
+      ${await sampleTable(context, plan)} ${confirmation(context, plan, counts, title)}
     </div>`,
   };
 }
@@ -77,6 +69,13 @@ async function dependentsText(context: Context, { name, targets }: BulkPlan, cou
 
   let count = 0;
   for (const target of targets) {
+    // The dry run reads every job, which one count saves unless a parent's failure has cancelled some.
+    const cancelled = await context.shown.count(target.scope, {
+      states: ['cancelled'],
+      reasons: ['cancelled_by_parent'],
+    });
+    if (cancelled.count === 0 && !cancelled.isMore) continue;
+
     count += (await applyBulkAction(context, name, target, { preview: true })).dependents ?? 0;
   }
   return (
@@ -112,11 +111,11 @@ function consequences({ name }: BulkPlan, { count, byState }: BulkCounts): Conte
   }
 }
 
-async function sampleTable(context: Context, targets: readonly BulkTarget[]): Promise<Html> {
+async function sampleTable(context: Context, { name, targets }: BulkPlan): Promise<Html> {
   const pages = [];
   for (const { scope, filter } of targets.slice(0, sampleSize)) {
-    // A group's jobs are close together by finish time, and may be far back by creation time.
-    const order = filter.group === undefined ? undefined : 'ended';
+    // Finished jobs have an index by state and finish time, and may be far back by creation time.
+    const order = name === 'bulk-cancel' ? undefined : 'ended';
     pages.push(await context.shown.list(scope, filter, { limit: sampleSize, order }));
   }
 

@@ -35,7 +35,11 @@ const read = sharedQuery(async context => {
     return { overview, rows: null, counts: null, inbox: null, statistics: null };
   }
 
-  const rows = queueRows(overview.lanes, { ...overview, running: await shown.running() });
+  // A running job either has an active executor or is orphaned.
+  const isAnyRunning =
+    overview.executors.some(({ running }) => running > 0) ||
+    overview.problems.some(({ code }) => code === 'jobs_orphaned');
+  const rows = queueRows(overview.lanes, { ...overview, running: isAnyRunning ? await shown.running() : [] });
   const counts = await nullIfTooSlow(shown.countByState(null, {}, now));
   const inbox = await shown.messages().countInbox();
   return { overview, rows, counts, inbox, statistics: await statisticsIn(context) };
