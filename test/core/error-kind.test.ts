@@ -8,6 +8,10 @@ describe('the class and code of a stored error', () => {
   test.each([
     ['TypeError', new TypeError('x is not a function')],
     ['S3ServiceException', named('S3ServiceException', 'no bucket')],
+    ['PaymentDeclined', named('PaymentDeclined', 'card 4242')],
+    ['NoSuchKey', named('NoSuchKey', 'invoices/42.pdf')],
+    ['Error', named('JohnSmith', 'no such customer')],
+    ['Error (ECONNRESET)', new Error('socket hang up')],
     ['Error (ECONNREFUSED)', refused],
     ['TypeError (ECONNREFUSED)', new TypeError('HTTP 502', { cause: new Error('proxy', { cause: refused }) })],
     ['Error (ENOENT)', new Error("ENOENT: no such file or directory, open '/x'")],

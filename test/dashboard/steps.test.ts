@@ -359,7 +359,7 @@ forEachDriver(driver => {
     expect(await send({ value: '1' })).toMatchObject({ status: 422, text: expect.stringContaining('boolean') });
     expect((await send({ value: '1' })).text).not.toContain('sk-12345678');
     expect(await visitor.noticeOf(await send())).toContain('The signal was sent.');
-    expect(await shown()).toMatch(/approved:‹hidden› signal unread.*ann sent it a signal .* approved/);
+    expect(await shown()).toMatch(/approved:‹hidden› \(step \d\) signal unread.*ann sent it a signal .* approved/);
   });
 
   test('a signal whose number would change is sent only when it is submitted again', async () => {

@@ -7,8 +7,9 @@ import {
 } from '../../admin/operator/step-labels.ts';
 import { duration } from '../../admin/operator/format.ts';
 import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../admin/operator/queries/job.ts';
-import type { ShownJob, ShownStep } from '../../admin/operator/shown/shown-to.ts';
+import { isMasked, type ShownJob, type ShownStep } from '../../admin/operator/shown/shown-to.ts';
 import { errorSummary } from '../../core/input/error-summary.ts';
+import { isRedone } from '../../core/job/steps.ts';
 import type { JobKey } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled, truncateTo } from '../output/span.ts';
@@ -44,12 +45,14 @@ export function printSteps({ stdout, terminal }: Invocation, owner: ShownJob, st
   }
   const caught = steps.findLast(({ state }) => state === 'failed');
   if (caught && owner.state === 'failed') {
-    stdout.line(`To redo the step, run: retry --redo=${shellQuote(caught.name)} ${jobArgs(owner)}`);
+    const others = steps.filter(step => step !== caught && step.isStored && isRedone(step.name, [caught.name])).length;
+    const which = others === 0 ? 'the step' : `the step and ${formatNumber(others)} more of its name with a suffix`;
+    stdout.line(`To redo ${which}, run: retry --redo=${shellQuote(typedName(caught))} ${jobArgs(owner)}`);
     stdout.line(compensationWarning);
   }
   const signal = steps.findLast(({ kind, status }) => kind === 'signal' && status === 'open');
   if (signal && owner.finishedAt === null) {
-    stdout.line(`To send the signal, run: signal ${jobArgs(owner, signal.name)} [JSON]`);
+    stdout.line(`To send the signal, run: signal ${jobArgs(owner, typedName(signal))} [JSON]`);
   }
   if (failedBatchOf(owner, steps) !== undefined) {
     stdout.line(`Before you retry this job, retry its failed members: retry ${batchArgs(owner)}`);
@@ -57,6 +60,11 @@ export function printSteps({ stdout, terminal }: Invocation, owner: ShownJob, st
   if (steps.some(({ kind }) => kind === 'batch')) {
     stdout.line(styled('dim', `To list the batch members, run: list ${batchArgs(owner)}`));
   }
+}
+
+/** A step's name in a command that the user may copy. The commands refuse it until a hidden suffix is filled in. */
+function typedName({ name }: ShownStep): string {
+  return isMasked(name) ? name.replace(/:.*/s, ':‹hidden›') : name;
 }
 
 /** The end of a command on one job. After `--`, an argument that starts with a dash isn't read as an option. */

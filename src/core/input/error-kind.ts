@@ -23,7 +23,13 @@ export function errorKind(error: string): ErrorKind {
 }
 
 /** One short number is allowed, as in `S3Error` and `OAuth2Error`. */
-const className = /^(?:[A-Z][A-Za-z]{0,40}(?:\d{1,2}[A-Za-z]{0,40})?)?(?:Error|Exception)(?=: )/;
+const words = '[A-Z][A-Za-z]{0,40}(?:\\d{1,2}[A-Za-z]{0,40})?';
+const endings = 'Error|Exception|Declined|Denied|Exceeded|Expired|Failed|Failure|NotFound|Refused|Rejected|Timeout|Unavailable'; // prettier-ignore
+/**
+ * A name must say that something failed. A stack trace after it proves no class, because the stored name is the error's
+ * `name`, which `constructor(readonly name: string)` or `Object.assign()` can set to a customer's.
+ */
+const className = new RegExp(`^(?:(?:${words})?(?:${endings})|(?:NoSuch|Invalid)${words})(?=: )`);
 
 /** A whole word, and not a part of a path, an address or a key. */
 const constant = /(?<![^\s([])[A-Z][A-Z\d_]{2,59}(?=$|[\s:,;)\]]|\.(?!\S))/g;
@@ -43,6 +49,8 @@ function codeIn(line: string): string | undefined {
 
   return (
     line.match(constant)?.find(word => systemCodes.has(word) || libraryCode.test(word)) ??
+    // Node's message for this code doesn't name it.
+    (line.endsWith(': socket hang up') ? 'ECONNRESET' : undefined) ??
     (state && `SQLSTATE ${state}`) ??
     (status && `HTTP ${status}`)
   );

@@ -74,6 +74,7 @@ export function stepFailedError(step: Checkpoint): StepFailedError {
 
 /** How the progress message of a job begins that waits because it doesn't fit the deployed code. Other releases read it. */
 export const unknownWorkflowNote = 'Waiting for a release that knows this workflow.';
+export const rejectedSignalNote = 'A signal was rejected.';
 
 /** A step that has failed its job's attempt. */
 export interface FailedStep {

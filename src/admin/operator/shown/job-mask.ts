@@ -1,6 +1,5 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { errorKind } from '../../../core/input/error-kind.ts';
-import { listedName } from '../../../core/job/steps.ts';
 import type { JobDetails, JobKey } from '../../../index.ts';
 import { nullIfTooSlow } from '../queries/too-slow.ts';
 import { tokensOf, valuesIn } from '../redaction/json-text.ts';
@@ -40,7 +39,7 @@ export const restrictedMask: JobMask = {
   text: () => mask,
   error: error => errorKind(error).text,
   subject: () => mask,
-  stepName: listedName,
+  stepName: name => name.replace(/(?<=:).*/s, mask),
   value: () => null,
 };
 

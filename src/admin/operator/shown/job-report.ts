@@ -27,7 +27,7 @@ export interface JobReport {
   /** They name their executors for a reader of all scopes, which executors serve. */
   readonly attempts: readonly ShownAttempt[];
   readonly log: ShownLog;
-  /** Oldest first. Hidden suffixes can make names equal, so only its position identifies a step. */
+  /** Oldest first. A form identifies a step by its position, because its suffix may be hidden. */
   readonly steps: readonly ShownStep[];
   /** The sleep, signal or batch that the job waits for. */
   readonly awaited: ShownStep | undefined;
@@ -87,7 +87,7 @@ export async function jobReport(
   const attempts = job.attemptCount === 0 ? [] : await jobs.attempts(id, { executor });
   const why = await whyOf(jobs, job);
   const stored = await stepsOf(jobs, id, { job, attempts });
-  const steps = stored.map(step => shownStep(step, how));
+  const steps = stored.map((step, index) => shownStep(step, index + 1, how));
   const family = await jobs.family(id, { limit: familyLimit });
   const audit = await source.for(scope).admin.audit({ scope, targets: [id], actions: jobAuditActions }, { limit: 20 });
 

@@ -1,8 +1,9 @@
 import { firstLine } from '../../../core/input/error-summary.ts';
 import { awaitedMembersNote } from '../../../core/internal-api/awaited-members.ts';
+import { rejectedSignalNote, unknownWorkflowNote } from '../../../core/job/step-failures.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot, TimelineEntry } from '../../../index.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { masksOf, type JobMask } from './job-mask.ts';
+import { isMasked, masksOf, type JobMask } from './job-mask.ts';
 import { asShown, type Shown, type Source } from './reader.ts';
 
 export type ShownJob = Shown<JobSnapshot>;
@@ -46,7 +47,7 @@ const caches = new WeakMap<object, Map<string, ShownJob>>();
 function cacheFor(source: Source): Map<string, ShownJob> {
   const { redact, mayReadPayloads } = source.reader;
   const owner = redact === 'secrets' && mayReadPayloads ? source.unfiltered() : {};
-  caches.set(owner, caches.get(owner) ?? new Map());
+  caches.set(owner, caches.get(owner) ?? new Map<string, ShownJob>());
 
   return caches.get(owner)!;
 }
@@ -107,7 +108,9 @@ function shownProgress(message: string | null, how: JobMask): string | null {
     return message;
   }
 
-  return how.isRestricted ? null : how.text(message);
+  // The library's notes go on with an error's message.
+  const note = [rejectedSignalNote, unknownWorkflowNote].find(each => message.startsWith(each)) ?? null;
+  return how.isRestricted ? note : how.text(message);
 }
 
 /** An entry is masked as `key=value`, in which the key is the value's label. */
@@ -177,7 +180,8 @@ export function shownAttempt(attempt: AttemptSnapshot, how: JobMask): ShownAttem
   });
 }
 
-export function shownStep(step: TimelineEntry, how: JobMask): ShownStep {
+/** @param number its position, counted from 1, which tells apart the steps whose suffixes are hidden */
+export function shownStep(step: TimelineEntry, number: number, how: JobMask): ShownStep {
   const { valueText = null } = step;
   const name = once(() => how.stepName(step.name));
   const value = once(() => valueText && (how.value(valueText, step.name) ?? '"‹hidden value›"'));
@@ -185,7 +189,7 @@ export function shownStep(step: TimelineEntry, how: JobMask): ShownStep {
 
   return asShown({
     get name() {
-      return name();
+      return isMasked(name()) ? `${name()} (step ${number})` : name();
     },
     kind: step.kind,
     state: step.state,

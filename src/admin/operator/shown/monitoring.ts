@@ -133,7 +133,21 @@ function shownExecutor<Executor extends Pick<ExecutorSnapshot, 'problems'>>(
   return asShown({ ...executor, ...(problems && { problems }) });
 }
 
-/** A problem's message may quote an error of the application or the database. */
+/**
+ * The problems whose messages hold only counts, configured names, and an error's class and code, as do those of
+ * failing loops (`*_failed`). `consumer_blocked` may quote a broker's error, and a later version's problem anything.
+ */
+const plainProblems = new Set([
+  'cancel_ignored', 'consumer_disconnected', 'consumer_full', 'consumer_paused', 'consumer_stalled',
+  'crash_suspects_waiting', 'database_silent', 'definition_suspended', 'payload_refused', 'pruning_suspended',
+  'relay_failing', 'schedule_broken', 'slots_stalled', 'workflow_unknown',
+]); // prettier-ignore
+
 export function shownProblem(reader: Reader, { code, message }: ExecutorProblem): ExecutorProblem {
-  return { code, message: reader.mayReadPayloads ? plainMask(reader).text(message) : 'See the log of its process.' };
+  if (reader.mayReadPayloads) {
+    return { code, message: plainMask(reader).text(message) };
+  }
+
+  const isPlain = plainProblems.has(code) || code.endsWith('_failed');
+  return { code, message: isPlain ? message : 'See the log of its process.' };
 }
