@@ -84,6 +84,33 @@ forEachDriver(driver => {
     await execute('delete from durable_inbox_message');
   });
 
+  test.each([
+    ['its row', list],
+    ['its held key', { page: 'messages', view: 'held' }],
+  ])('a discard from %s spares a message whose replay was requested since', async (_, query) => {
+    const openForm = async () => {
+      const forms = (await visitor.get(query)).text.split('<form');
+      return hiddenFields(forms.find(form => form.includes('value="discard-dead-letter"'))!);
+    };
+    await add('m-1', { token: 'holds' });
+    const form = await openForm();
+    await on.jobs.inbox.replay('m-1', 'billing');
+
+    expect(await follow(await visitor.post(query, form))).toContain('The message has changed');
+    expect(await queued()).toEqual(['m-1']);
+    await execute(`update durable_inbox_content set state = 'stored', token = 'holds'`);
+    expect(await follow(await visitor.post(query, await openForm()))).toContain('The dead letter was discarded');
+  });
+
+  test('a confirmed discard spares a message whose replay was requested after the preview', async () => {
+    await add('m-1', { token: 'holds' });
+    const { confirm } = await preview(discardAll);
+    await on.jobs.inbox.replay('m-1', 'billing');
+
+    expect(textOf((await confirm()).text)).toContain('A replay was requested after the preview');
+    expect(await queued()).toEqual(['m-1']);
+  });
+
   test('a stored message is found by its key, and its masked content needs mayReadMessages', async () => {
     await add('m-1', { content: '{"item":"<b>tea</b>","token":"tok_4711"}', error: 'refused tok_4711' });
 

@@ -111,7 +111,7 @@ forEachDriver(driver => {
       await failJob(on, parent);
       await on.store.resolve({ limit: 10 });
 
-      expect(await send({ action: 'retry' })).toContain('The job was requeued.');
+      expect(await send({ action: 'retry' })).toContain('The job was requeued, with 1 dependent job.');
       expect([await stateOf(), await stateOf('child')]).toEqual(['queued', 'awaiting']);
       expect((await on.jobs.get('order-1'))!.changedBy).toBe('ann');
     });

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { MikroOrmJobStore } from '../../src/adapter/store/job-store.ts';
+import { defineJob, PermanentError } from '../../src/index.ts';
 import { aSubmission, useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { failJob } from './support/failed-job.ts';
@@ -161,6 +162,149 @@ forEachDriver(driver => {
 
     expect(await visitor.noticeOf(await visitor.post(job, formOf(overview, 'retry')))).toContain('was requeued');
     expect(await visitor.noticeOf(await visitor.post(job, formOf(overview, 'cancel')))).toContain('has changed');
+  });
+
+  /** Opens a page, and returns a function that submits its form for an action, and returns the notice. */
+  async function open(query: Record<string, string>, action: string, by = visitor) {
+    const access = { ...everything, mayRunAgain: true };
+    const form = formOf(await by.get(query, access), action);
+
+    return async (typed: Record<string, string> = {}) =>
+      by.noticeOf(await by.post(query, { ...form, ...typed }, access));
+  }
+
+  const jobCount = async () => (await on.jobs.admin.list()).jobs.length;
+
+  test('operators who run a job again from one state get one copy, together or in turn', async () => {
+    await failJob(on, aSubmission({ id: 'a' }));
+    await on.jobs.markSucceeded('a');
+    const [first, second, late] = [
+      await open(job, 'run-again'),
+      await open(job, 'run-again'),
+      await open(job, 'run-again'),
+    ];
+
+    await Promise.all([first(), second()]);
+
+    expect(await late()).toContain('the job was run again after you opened it');
+    expect(await jobCount()).toBe(2);
+    expect(await (await open(job, 'run-again'))()).toContain('This copy of the job was enqueued');
+  });
+
+  test('“Make a copy anyway” refuses a failed job that has since succeeded', async () => {
+    await failJob(on, aSubmission({ id: 'a' }));
+    const copy = await open(job, 'run-again');
+    await on.jobs.markSucceeded('a');
+
+    expect(await copy({ force: 'yes' })).toContain('The job has changed');
+    expect(await jobCount()).toBe(1);
+  });
+
+  test('“Run now” refuses a schedule that has enqueued a job since, and names its scope', async () => {
+    await on.jobs.scope('acme').recurring.upsert('nightly', { ...nightly, job: aSubmission({ scope: 'acme' }) });
+    const runNow = () => open({ page: 'recurring' }, 'run-recurring');
+    const [first, second] = [await runNow(), await runNow()];
+
+    expect(await first()).toBe('Recurring job nightly in scope acme: The recurring job enqueued this job.');
+    expect(await second()).toContain('no other was enqueued');
+    expect(await jobCount()).toBe(1);
+    expect(await (await runNow())()).toContain('enqueued this job');
+  });
+
+  test('a queue’s limit that another operator has just changed is kept', async () => {
+    await execute('delete from durable_job_queue');
+    await on.jobs.submit(aSubmission());
+    const save = await open(queues, 'limit-queue');
+    await on.jobs.queues.limit('default', 1);
+
+    expect(await save({ cap: '50' })).toContain('Yours was not saved');
+    expect(await on.jobs.queues.list()).toMatchObject([{ maxRunning: 1 }]);
+    expect(await (await open(queues, 'limit-queue'))({ cap: '50' })).toContain('was updated');
+  });
+
+  test.each(['limit-key', 'clear-key'])('%s keeps an override that another operator has just changed', async action => {
+    await on.jobs.limits.set('bank', { concurrency: 5 });
+    const save = await open({ page: 'limits' }, action);
+    await on.jobs.limits.set('bank', { concurrency: 5, rate: { max: 1, per: '1s' } });
+
+    expect(await save({ concurrency: '9' })).toContain('Its limits have changed');
+    expect(await on.jobs.limits.list({ keys: ['bank'] })).toMatchObject([{ override: { rate: { max: 1 } } }]);
+    expect(await (await open({ page: 'limits' }, action))({ concurrency: '9' })).toMatch(/were updated|was removed/);
+  });
+
+  test.each(['resend-message', 'discard-message'])('%s refuses a message that was refused again', async action => {
+    const stopped = { page: 'messages', view: 'stopped' };
+    const refuse = () => execute(`update durable_outbox_message set state = 'review', stop_code = 'refused', send_count = send_count + 1`); // prettier-ignore
+    await execute('delete from durable_outbox_message');
+    await on.orm.em
+      .fork()
+      .transactional(em => on.jobs.outbox.add(em, { id: 'm', name: 'paid', version: '1', content: '{}' }));
+    await refuse();
+    const send = await open(stopped, action);
+    await refuse();
+
+    expect(await send()).toContain('The message has changed');
+    expect((await on.jobs.outbox.list()).messages).toMatchObject([{ stopCode: 'refused' }]);
+    expect(await (await open(stopped, action))()).toMatch(/will be resent|was discarded/);
+  });
+
+  test.each(['replay-message', 'discard-dead-letter'])('%s refuses a message that has failed again', async action => {
+    const received = { page: 'messages', view: 'received' };
+    const fail = () => {
+      on.clock.advance(1000);
+      const reject = () => Promise.reject(new PermanentError('no'));
+      return on.jobs.unitOfWork
+        .consume({ id: 'in', name: 'paid', version: '1', content: '{}' }, 'billing', reject)
+        .catch(() => {});
+    };
+    await execute('delete from durable_inbox_message');
+    await fail();
+    const send = await open(received, action);
+    await on.jobs.inbox.replay('in', 'billing');
+    await fail();
+
+    expect(await send()).toContain('The message has changed');
+    expect((await on.jobs.inbox.list()).messages).toHaveLength(1);
+    expect(await (await open(received, action))()).toMatch(/next delivery|was discarded/);
+  });
+
+  test('an edit after Back doesn’t run the job again, and says that its text wasn’t saved', async () => {
+    const charge = defineJob<{ n: number }>()({ name: 'charge' });
+    const editor = new Visitor(on, { definitions: [charge] });
+    const save = async (payload: string) =>
+      (await open({ ...job, page: 'edit' }, 'repair', editor))({ payload, request: 'r' });
+    await failJob(on, charge.create({ n: 1 }, { id: 'a' }));
+    expect([await save('{"n":2}'), await save('{"n":2}')]).toEqual(
+      Array(2).fill('Job a: Changes saved. The job was requeued.'),
+    );
+    await failAgain();
+
+    expect(await save('{ "n": 2 }')).toContain('What you just submitted was not saved');
+    expect(await save('{"n":3}')).toContain('What you just submitted was not saved');
+    expect(await stateOfJob()).toBe('failed');
+  });
+
+  test.each([
+    ['job', 'retry', {}, 'The job was requeued, with 2 dependent jobs.'],
+    ['job', 'retry', { children: 'no' }, 'The job was requeued.'],
+    ['edit', 'repair', {}, 'The job was requeued, with 2 dependent jobs.'],
+  ])('the page %s counts the dependent jobs that %s requeues with %j', async (page, action, typed, notice) => {
+    await failJob(on, aSubmission({ id: 'a' }));
+    await on.jobs.submit(['b', 'c'].map(id => aSubmission({ id, after: [{ scope: '', id: 'a' }] })));
+
+    expect(await (await open({ ...job, page }, action))(typed)).toContain(notice);
+  });
+
+  test('“Cancel workflow” refuses a workflow that was retried, and says when nothing was left', async () => {
+    const cancel = async (fields = {}) =>
+      visitor.noticeOf(await visitor.post(job, { action: 'cancel-workflow', ...fields }));
+    await failJob(on, aSubmission({ id: 'a' }));
+    const seen = String((await on.jobs.get('a'))!.finishedAt!.getTime());
+    await on.jobs.resurrect('a');
+
+    expect(await cancel({ seen })).toContain('The job has changed');
+    expect(await cancel()).toContain('It had no descendants left to cancel');
+    expect(await cancel()).toContain('Nothing was changed');
   });
 
   test('a form whose claim fails says that it wasn’t applied, and can be submitted again', async () => {

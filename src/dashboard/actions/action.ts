@@ -7,10 +7,28 @@ import type { Notice } from '../components/elements.ts';
 export interface Action {
   /** @throws HttpError */
   run(context: Context, form: URLSearchParams): Promise<ActionResult | View>;
+  readonly state: FormState;
+  /** A field that Back renders with another text than the user has typed. Its text doesn't make the form a new one. */
+  readonly rewrittenField?: string;
   /** Whether the form only shows a preview, unless it has `confirmed=yes`. */
   readonly hasPreview?: boolean;
   /** The notices for the page after the redirect, keyed by the part of `ActionResult.code` after the dot. */
   readonly notices: Readonly<Record<string, ResultNotice>>;
+}
+
+/**
+ * The fields in which a form sends the state that its page has shown, so that `run()` can refuse a target that has changed
+ * since. They are no part of a form's identity, because Back renders the page in the state that the first submission has left.
+ */
+export type FormState = { readonly fields: readonly [string, ...string[]] } | { readonly needsNoneBecause: string };
+
+export const pauseState: FormState = {
+  needsNoneBecause: 'Pause and Resume name the state that they want, lose nothing, and undo each other.',
+};
+
+/** Whether a form's field `seen` differs from the current state. Reads nothing if the form has no such field. */
+export async function hasChanged(form: URLSearchParams, current: () => Promise<string>): Promise<boolean> {
+  return form.has('seen') && form.get('seen') !== (await current());
 }
 
 export interface ResultNotice extends Notice {
@@ -31,7 +49,7 @@ export interface ActionResult {
   readonly n?: number;
   readonly left?: BoundedCount;
   /** How many further jobs were requeued because their parents were. */
-  readonly dependents?: number;
+  readonly dependents?: BoundedCount;
 }
 
 /** An `ActionResult` as it is stored: with its text, because another release may show it. */

@@ -37,6 +37,8 @@ export const bulkPurge = bulkAction('bulk-purge', {
 function bulkAction(name: BulkName, notices: Readonly<Record<'one' | 'done' | 'part' | 'none', string>>): Action {
   return {
     hasPreview: true,
+    // Selected rows too are changed only as their preview has shown them.
+    state: { fields: ['until', 'most', 'count', 'next'] },
     notices: {
       done: { ...successNotice(notices.done), singular: notices.one },
       part: warningNotice(notices.part),
@@ -76,12 +78,13 @@ async function planFromForm(context: Context, name: BulkName, form: URLSearchPar
 
 async function applyPlan(context: Context, plan: BulkPlan): Promise<ActionResult> {
   const { name, until, selected, next } = plan;
-  let [n, dependents] = [0, 0];
+  let [n, further] = [0, 0];
   for (const target of await orderedTargets(context, plan)) {
     const answer = await applyBulkAction(context, name, target);
     n += answer.affected;
-    dependents += answer.dependents ?? 0;
+    further += answer.dependents ?? 0;
   }
+  const dependents = { count: further, isMore: false };
   const left = selected === undefined ? await countsOf(context, plan) : { count: 0, isMore: false };
 
   const list = Object.fromEntries(listFields.map(field => [field, context.query.get(field)]));

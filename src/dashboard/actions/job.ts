@@ -1,7 +1,7 @@
 import { onlyIfMatching } from '../../core/internal-api/keys.ts';
 import type { JobChanges } from '../../admin/operator/shown/changes.ts';
 import type { ShownJob } from '../../admin/operator/shown/shown-to.ts';
-import type { JobFilter } from '../../index.ts';
+import type { BoundedCount, JobFilter } from '../../index.ts';
 import { asCompensated } from '../../admin/operator/queries/compensated.ts';
 import { cancelOrWithdraw } from '../../admin/operator/queries/job.ts';
 import { jobKeyFromUrl } from '../pages/page.ts';
@@ -32,7 +32,7 @@ export const duplicateNotice = warningNotice(
 
 const requeueNotices = {
   duplicate: duplicateNotice,
-  queued: successNotice('The job was requeued.'),
+  queued: successNotice('The job was requeued{dependents}.'),
   awaiting: successNotice('The job will run again when its parent jobs have succeeded.'),
   succeeded: warningNotice('The job has already succeeded. Nothing was changed.'),
   parents_not_succeeded: warningNotice('A parent job failed or was cancelled. Retry the parent.'),
@@ -48,6 +48,7 @@ export const retry = jobAction('retry', {
     redo_needs_attempts: warningNotice('Steps can be redone only with new attempts. Nothing was changed.'),
     compensated: compensatedNotice,
   },
+  requeues: true,
   act: (jobs, id, form, by) => requeue(jobs, id, form, by).catch(asCompensated),
 });
 
@@ -123,13 +124,16 @@ interface By {
 
 interface JobActionOptions<Code extends string> {
   readonly notices: Readonly<Record<Code, ResultNotice>>;
+  /** Whether it may requeue dependent jobs too. */
+  readonly requeues?: boolean;
   readonly act: (jobs: JobChanges, id: string, form: URLSearchParams, by: By) => Promise<NoInfer<Code> | 'changed'>;
 }
 
 /** Creates an action on the job that the page's URL identifies. A `revision` or `stoppedAt` limits it to that state. */
-function jobAction<Code extends string>(name: ActionName, { notices, act }: JobActionOptions<Code>): Action {
+function jobAction<Code extends string>(name: ActionName, { notices, requeues, act }: JobActionOptions<Code>): Action {
   return {
     notices: { ...notices, changed: changedNotice },
+    state: { fields: ['revision', 'stoppedAt'] },
     run: async (context, form): Promise<ActionResult> => {
       const key = jobKeyFromUrl(context);
       const jobs = context.authorized.in(key.scope);
@@ -140,11 +144,20 @@ function jobAction<Code extends string>(name: ActionName, { notices, act }: JobA
       }
 
       const onlyIf = job ? sameOutcomeAs(job) : undefined;
+      const countRequeued = requeues ? await requeuedDependents(jobs, key.id) : undefined;
       const code: string = await act(jobs, key.id, form, { actor: context.access.actor, onlyIf });
       const result = jobResult(key, `${name}.${onlyIf && code === 'not_found' ? 'changed' : code}`);
-      return code === 'purged' ? { ...result, to: { page: 'jobs' } } : result;
+      return code === 'purged'
+        ? { ...result, to: { page: 'jobs' } }
+        : { ...result, dependents: await countRequeued?.() };
     },
   };
+}
+
+/** Call it before a retry, and its result afterwards, because a retry's answer leaves out the dependent jobs. */
+export async function requeuedDependents(jobs: JobChanges, id: string): Promise<() => Promise<BoundedCount>> {
+  const { count, isMore } = await jobs.cancelledDependents(id);
+  return async () => ({ count: count && Math.max(count - (await jobs.cancelledDependents(id)).count, 0), isMore });
 }
 
 /** Matches a finished job until it is requeued, which may happen between the check of its revision and the write. */

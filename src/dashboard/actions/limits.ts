@@ -2,24 +2,33 @@ import { limitRules, parseConcurrency, parseRate, periodAdvice } from '../../cor
 import type { SystemChanges } from '../../admin/operator/shown/changes.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
 import type { ActionName } from '../access/access.ts';
-import { successNotice, type Action } from './action.ts';
+import { overrideState } from '../pages/limits.ts';
+import { hasChanged, pauseState, successNotice, warningNotice, type Action, type FormState } from './action.ts';
+
+const seenOverride: FormState = { fields: ['seen'] };
+const changed = warningNotice('Its limits have changed since you opened the page. Nothing was changed.');
 
 export const pauseKey = keyAction(
   'pause-key',
+  pauseState,
   'The key is paused. Running jobs continue, but no new ones start.',
   (limits, key, options) => limits.pause(key, options),
 );
 
-export const resumeKey = keyAction('resume-key', 'The key was resumed.', (limits, key, options) =>
+export const resumeKey = keyAction('resume-key', pauseState, 'The key was resumed.', (limits, key, options) =>
   limits.resume(key, options),
 );
 
-export const limitKey = keyAction('limit-key', 'The key’s limits were updated.', (limits, key, options, form) =>
-  limits.set(key, overrideIn(form), options),
+export const limitKey = keyAction(
+  'limit-key',
+  seenOverride,
+  'The key’s limits were updated.',
+  (limits, key, options, form) => limits.set(key, overrideIn(form), options),
 );
 
 export const clearKey = keyAction(
   'clear-key',
+  seenOverride,
   'The override was removed. The definition’s limits apply.',
   (limits, key, options) => limits.set(key, null, options),
 );
@@ -31,15 +40,17 @@ type Change = (
   form: URLSearchParams,
 ) => Promise<unknown>;
 
-function keyAction(name: ActionName, done: string, change: Change): Action {
+function keyAction(name: ActionName, state: FormState, done: string, change: Change): Action {
   return {
-    notices: { done: successNotice(done) },
-    run: async ({ authorized, access, query }, form) => {
+    state,
+    notices: { done: successNotice(done), changed },
+    run: async ({ authorized, shown, access, query }, form) => {
       const key = keyIn(form);
-      await change(authorized.allScopes().limits, key, { actor: access.actor }, form);
+      const isStale = await hasChanged(form, async () => overrideState((await shown.limitKeys({ keys: [key] }))[0]));
+      if (!isStale) await change(authorized.allScopes().limits, key, { actor: access.actor }, form);
 
       const to = { page: 'limits', key: query.get('key'), after: query.get('after') } as const;
-      return { to, code: `${name}.done`, target: `Key ${key}` };
+      return { to, code: `${name}.${isStale ? 'changed' : 'done'}`, target: `Key ${key}` };
     },
   };
 }

@@ -1,9 +1,8 @@
-import type { SystemChanges } from '../../admin/operator/shown/changes.ts';
 import { BadRequestError, invalidValue } from '../http/http-errors.ts';
-import type { ActionName } from '../access/access.ts';
-import { successNotice, warningNotice, type Action } from './action.ts';
+import { hasChanged, pauseState, successNotice, warningNotice, type Action, type ActionResult } from './action.ts';
 
 export const pauseQueue: Action = {
+  state: pauseState,
   notices: {
     done: successNotice('The queue is paused. Running jobs continue, but no new ones are claimed.'),
     empty: warningNotice('The queue is paused. It has no jobs, so check the spelling of its name.'),
@@ -25,15 +24,23 @@ export const pauseQueue: Action = {
   },
 };
 
-export const resumeQueue = queueAction('resume-queue', 'The queue was resumed.', (queues, name, options) =>
-  queues.resume(name, options),
-);
+export const resumeQueue: Action = {
+  state: pauseState,
+  notices: { done: successNotice('The queue was resumed.') },
+  run: async ({ authorized, access, query }, form) => {
+    await authorized.allScopes().queues.resume(queueIn(form), { actor: access.actor });
+    return queueResult(query, form, 'resume-queue.done');
+  },
+};
 
-export const limitQueue = queueAction(
-  'limit-queue',
-  'The concurrency limit was updated.',
-  (queues, name, options, form) => {
-    const limit = form.get('cap')?.trim() ?? '';
+export const limitQueue: Action = {
+  state: { fields: ['seen'] },
+  notices: {
+    done: successNotice('The concurrency limit was updated.'),
+    changed: warningNotice('Its limit has changed since you opened the page. Yours was not saved.'),
+  },
+  run: async ({ authorized, shown, access, query }, form) => {
+    const [queue, limit] = [queueIn(form), form.get('cap')?.trim() ?? ''];
     if (limit !== '' && !(Number.isInteger(Number(limit)) && Number(limit) >= 1)) {
       throw invalidValue(
         'concurrency limit',
@@ -42,31 +49,18 @@ export const limitQueue = queueAction(
         'cap',
       );
     }
+    const current = async () => String((await shown.queues()).find(({ name }) => name === queue)?.maxRunning ?? '');
+    if (await hasChanged(form, current)) {
+      return queueResult(query, form, 'limit-queue.changed');
+    }
 
-    return queues.limit(name, limit === '' ? null : Number(limit), options);
+    await authorized.allScopes().queues.limit(queue, limit === '' ? null : Number(limit), { actor: access.actor });
+    return queueResult(query, form, 'limit-queue.done');
   },
-);
+};
 
-type Change = (
-  queues: SystemChanges['queues'],
-  name: string,
-  options: { readonly actor: string },
-  form: URLSearchParams,
-) => Promise<unknown>;
-
-function queueAction(name: ActionName, done: string, change: Change): Action {
-  return {
-    notices: { done: successNotice(done) },
-    run: async ({ authorized, access, query }, form) => {
-      await change(authorized.allScopes().queues, queueIn(form), { actor: access.actor }, form);
-
-      return {
-        to: { page: 'queues', from: query.get('from') },
-        code: `${name}.done`,
-        target: `Queue ${queueIn(form)}`,
-      };
-    },
-  };
+function queueResult(query: URLSearchParams, form: URLSearchParams, code: string): ActionResult {
+  return { to: { page: 'queues', from: query.get('from') }, code, target: `Queue ${queueIn(form)}` };
 }
 
 function queueIn(form: URLSearchParams): string {

@@ -6,12 +6,15 @@ import { definitionOf, jobKeyFromUrl } from '../pages/page.ts';
 import { editView, type FieldError } from '../pages/edit.ts';
 import { NotFoundError } from '../http/http-errors.ts';
 import { jobResult, successNotice, warningNotice, type Action } from './action.ts';
-import { changedNotice, compensatedNotice, duplicateNotice, sameOutcomeAs } from './job.ts';
+import { changedNotice, compensatedNotice, duplicateNotice, requeuedDependents, sameOutcomeAs } from './job.ts';
 
 /** Edits the payload, queue or priority of a queued or awaiting job, or retries a finished job with those changes. */
 export const repair: Action = {
+  state: { fields: ['revision'] },
+  // The saved payload is formatted and masked.
+  rewrittenField: 'payload',
   notices: {
-    queued: successNotice('Changes saved. The job was requeued.'),
+    queued: successNotice('Changes saved. The job was requeued{dependents}.'),
     repaired: successNotice('Changes saved. They apply when the job runs.'),
     awaiting: successNotice('Changes saved. The job will run when its parent jobs have succeeded.'),
     succeeded: warningNotice('The job has already succeeded. Nothing was changed.'),
@@ -43,14 +46,16 @@ export const repair: Action = {
     }
 
     try {
-      const result = await context.authorized.in(job.scope).edit(job.id, job.revision, {
+      const jobs = context.authorized.in(job.scope);
+      const countRequeued = job.finishedAt && (await requeuedDependents(jobs, job.id));
+      const result = await jobs.edit(job.id, job.revision, {
         ...placement,
         payload: form.get('payload'),
         definition: definitionOf(context.options, job),
         actor: context.access.actor,
         ...{ [onlyIfMatching]: sameOutcomeAs(job) },
       });
-      return jobResult(job, `repair.${result}`);
+      return { ...jobResult(job, `repair.${result}`), dependents: await countRequeued?.() };
     } catch (error) {
       if (!(error instanceof PayloadEditError)) throw error;
       return editView(context, job, { form, fieldError: { field: 'payload', error: error.message } });

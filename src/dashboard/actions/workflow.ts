@@ -5,12 +5,14 @@ import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type View } from '../pages/page.ts';
 import type { ShownDetails, ShownStep } from '../../admin/operator/shown/shown-to.ts';
-import { jobResult, successNotice, warningNotice, type Action } from './action.ts';
+import { hasChanged, jobResult, successNotice, warningNotice, type Action } from './action.ts';
+import { changedNotice } from './job.ts';
 
 const notFound = warningNotice('The job no longer exists.');
 
 /** Sends the signal of the wait that the form identifies by its number and start, because its name may be redacted. */
 export const signal: Action = {
+  state: { fields: ['step', 'since'] },
   notices: {
     sent: successNotice('The signal was sent.'),
     unchecked: successNotice(
@@ -74,18 +76,29 @@ function rejectedSignalView(
 }
 
 export const cancelWorkflow: Action = {
+  state: { fields: ['seen'] },
   notices: {
     done: {
       ...successNotice('The workflow was cancelled, with {n} descendants.'),
       singular: 'The workflow was cancelled, with 1 descendant.',
     },
+    alone: successNotice('The workflow was cancelled. It had no descendants left to cancel.'),
+    finished: warningNotice('The workflow has nothing left to cancel. Nothing was changed.'),
+    changed: changedNotice,
     not_found: notFound,
   },
-  run: async context => {
+  run: async (context, form) => {
     const { scope, id } = jobKeyFromUrl(context);
-    const options = { actor: context.access.actor };
-    const { job, descendants } = await context.authorized.in(scope).cancelWorkflow(id, options);
+    const jobs = context.authorized.in(scope);
+    const before = await jobs.get(id);
+    if (before && (await hasChanged(form, async () => String(before.finishedAt?.getTime())))) {
+      return jobResult({ scope, id }, 'cancel-workflow.changed');
+    }
 
-    return { ...jobResult({ scope, id }, `cancel-workflow.${job === 'not_found' ? job : 'done'}`), n: descendants };
+    const { job, descendants } = await jobs.cancelWorkflow(id, { actor: context.access.actor });
+    const wasOver = before?.state === 'succeeded' || before?.state === 'cancelled';
+    const code = job === 'not_found' ? job : descendants > 0 ? 'done' : wasOver ? 'finished' : 'alone';
+
+    return { ...jobResult({ scope, id }, `cancel-workflow.${code}`), n: descendants };
   },
 };

@@ -1,6 +1,6 @@
 import { errorSummary } from '../../core/input/error-summary.ts';
 import { numberText } from '../../admin/operator/format.ts';
-import type { ShownKey, ShownKeys } from '../../admin/operator/queries/held-keys.ts';
+import { holderState, type ShownKey, type ShownKeys } from '../../admin/operator/queries/held-keys.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import type { Context } from '../pages/page.ts';
@@ -44,8 +44,8 @@ function holderCell({ holderId, nextId, source, lastError }: ShownKey): Html {
     : html`${link(holderId)} ${lastError !== null && html`<span class="sub cut">${untrustedText(errorSummary(lastError))}</span>`}`; // prettier-ignore
 }
 
-function buttons({ access }: Context, { holderId: id, consumer }: ShownKey): Content {
-  const fields = { id, consumer, back: 'held' };
+function buttons({ access }: Context, { holderId: id, consumer, [holderState]: seen }: ShownKey): Content {
+  const fields = { id, consumer, back: 'held', seen };
 
   return id !== null && access.mayDo('discard-dead-letter') && html`<div class="row">
     ${actionButton({ access, action: 'replay-message', label: 'Retry', fields })}

@@ -6,6 +6,8 @@ import type { Context } from '../pages/page.ts';
 import { encodeReceipt, type DeadLetterField } from '../queries/dead-messages.ts';
 import {
   isUnreadable,
+  outgoingStateOf,
+  receivedStateOf,
   waitsForDelivery,
   type ShownDeadLetter,
   type ShownOutgoing,
@@ -59,14 +61,16 @@ export function outgoingState(message: ShownOutgoing, now: Date): Content {
 /** Resending can't help a message that missed its send deadline, or was modified in the database (`damaged`). */
 const resendable: ReadonlyArray<StopCode | null> = ['refused', 'failures_exhausted'];
 
-export function outgoingButtons({ access }: Context, { id, state, stopCode }: ShownOutgoing): Content {
+export function outgoingButtons({ access }: Context, message: ShownOutgoing): Content {
+  const { id, state, stopCode } = message;
+  const fields = { id, seen: outgoingStateOf(message) };
   const isActionable = state === 'pending' || (state === 'review' && stopCode !== 'discarded');
   if (!isActionable || !access.mayDo('discard-message')) {
     return null;
   }
 
   return html`<div class="row">
-    ${resendable.includes(stopCode) && actionButton({ access, action: 'resend-message', label: 'Resend', fields: { id } })}
+    ${resendable.includes(stopCode) && actionButton({ access, action: 'resend-message', label: 'Resend', fields })}
     ${dropdown(
       'Discard…',
       'plain',
@@ -74,7 +78,7 @@ export function outgoingButtons({ access }: Context, { id, state, stopCode }: Sh
         access,
         action: 'discard-message',
         className: 'stack',
-        fields: { id },
+        fields,
         content: html`<p>The message will never be sent. Later messages with the same key are unblocked.</p>
           <button class="button danger">Discard message</button>`,
       }),
@@ -209,14 +213,14 @@ function receiptState(receipt: ShownReceipt, context: Context): Content {
 }
 
 function deadLetterButtons({ access }: Context, message: Received): Content {
-  const { id, consumer } = message;
+  const fields = { id: message.id, consumer: message.consumer, seen: receivedStateOf(message) };
   const isReplayable = isDeadLetter(message) && ['stored', 'unstored'].includes(kindOf(message));
   const redelivery = isUnreadable(message)
     ? 'A redelivery is skipped only while the consumer still can’t read it.'
     : 'This consumer will never handle it, even if the broker redelivers it.';
 
   return access.mayDo('discard-dead-letter') && html`<div class="row">
-    ${isReplayable && actionButton({ access, action: 'replay-message', label: 'Replay', fields: { id, consumer } })}
+    ${isReplayable && actionButton({ access, action: 'replay-message', label: 'Replay', fields })}
     ${dropdown(
       'Discard…',
       'plain',
@@ -224,7 +228,7 @@ function deadLetterButtons({ access }: Context, message: Received): Content {
         access,
         action: 'discard-dead-letter',
         className: 'stack',
-        fields: { id, consumer },
+        fields,
         content: html`<p>Its error and stored content are permanently erased. ${redelivery}</p>
           <button class="button danger">Discard dead letter</button>`,
       }),

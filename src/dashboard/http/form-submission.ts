@@ -3,7 +3,7 @@ import type { RequestRecords } from '../../core/internal-api/request-records.ts'
 import { sleep } from '../../core/loops/waiting.ts';
 import type { Clock, Micros } from '../../index.ts';
 import type { Access } from '../access/access.ts';
-import type { Outcome } from '../actions/action.ts';
+import type { Action, Outcome } from '../actions/action.ts';
 
 /** What is stored of a submitted form. */
 export interface RequestRecord {
@@ -11,6 +11,8 @@ export interface RequestRecord {
   readonly at: Micros;
   /** Absent while the action runs, and if its process died. Null if it threw. */
   readonly outcome?: Outcome | null;
+  /** The `digestOf()` the form that has the outcome. */
+  readonly digest?: string;
 }
 
 const keptMicros = 24 * 3600 * 1e6;
@@ -18,19 +20,28 @@ const keptMicros = 24 * 3600 * 1e6;
 const maxWaitMs = 20_000;
 const pollMs = 50;
 
-/**
- * The fields that describe the state in which a page was rendered. They are no part of a form's identity, because Back
- * renders the page again, in the state that the first submission has left.
- */
-const stateFields = ['revision', 'stoppedAt', 'step', 'since', 'until', 'most', 'count', 'next', 'told'];
-
 /** Identifies a submission by its page's request id, its URL and what the user has chosen or typed. */
-export function submissionId({ requestId, formFields }: Access, query: URLSearchParams, form: URLSearchParams): string {
+export function submissionId(
+  { requestId, formFields }: Access,
+  { state, rewrittenField }: Action,
+  query: URLSearchParams,
+  form: URLSearchParams,
+): string {
   // A CSRF token may differ each time that the page is rendered.
-  const ignored = [...stateFields, ...formFields.map(([name]) => name)];
+  const ignored = [
+    'told',
+    rewrittenField,
+    ...('fields' in state ? state.fields : []),
+    ...formFields.map(([name]) => name),
+  ];
   const identifying = (params: URLSearchParams) => [...params].filter(([name]) => !ignored.includes(name));
 
   return hashOf([requestId, identifying(query), identifying(form)]).slice(0, 32);
+}
+
+/** Tells the texts of a `rewrittenField` apart. They may hold secrets, so it includes the request id, which isn't stored. */
+export function digestOf({ requestId }: Access, { rewrittenField }: Action, form: URLSearchParams): string | undefined {
+  return rewrittenField && hashOf([requestId, form.get(rewrittenField)]);
 }
 
 /** One user's submission of one form, as all processes see it. */
@@ -53,8 +64,8 @@ export class FormSubmission {
   }
 
   /** @param outcome null if the action threw, and may have changed something */
-  finish(outcome: Outcome | null): Promise<void> {
-    return this.#records.setRequest(this.#key, JSON.stringify({ at: this.#clock.now(), outcome }));
+  finish(outcome: Outcome | null, digest?: string): Promise<void> {
+    return this.#records.setRequest(this.#key, JSON.stringify({ at: this.#clock.now(), outcome, digest }));
   }
 
   /** Frees the claim of an action that has changed nothing, so that the form can be submitted again. */

@@ -11,7 +11,7 @@ import type { CheckedOptions } from '../options.ts';
 import type { Context, Redirect, View } from '../pages/page.ts';
 import { correctionView } from './correction-view.ts';
 import { errorView, isRejection } from './error-view.ts';
-import { FormSubmission, submissionId } from './form-submission.ts';
+import { digestOf, FormSubmission, submissionId } from './form-submission.ts';
 import { BadRequestError, ForbiddenError, InvalidFieldError } from './http-errors.ts';
 import { isSameOrigin, readForm } from './request.ts';
 
@@ -23,6 +23,8 @@ const uncertain = 'The action may have been applied, in whole or in part.';
 const doubleClickMicros = 2e6;
 /** The suffix of the parameter `told` after such a repeat. */
 const lateRepeat = '_again';
+/** Its suffix after a repeat with another text in the action's `rewrittenField`. */
+const otherText = '_other';
 
 /** Runs a form's action once, and answers each repeat with the first result. An error page says what was applied. */
 export async function submitForm(
@@ -39,7 +41,8 @@ export async function submitForm(
       return await action.run(context, form);
     }
 
-    const told = submissionId(access, query, form);
+    const told = submissionId(access, action, query, form);
+    const digest = digestOf(access, action, form);
     const submission = submissionOf(context, options, told);
     const look = linkWith(query, { told, ...(query.get('page') === 'edit' && { page: 'job' }) });
     const mayBeApplied = html`${uncertain} <a href="${look}">Check the current state</a> before you repeat it.`;
@@ -50,7 +53,8 @@ export async function submitForm(
       const first = await submission.awaitFirst();
       if (first?.outcome) {
         const isLate = context.now.getTime() * 1000 - first.at > doubleClickMicros;
-        return { to: { ...first.outcome.to, told: isLate ? told + lateRepeat : told } };
+        const suffix = first.digest !== digest ? otherText : isLate ? lateRepeat : '';
+        return { to: { ...first.outcome.to, told: told + suffix } };
       }
       if (first !== null) {
         return unknownResultView(mayBeApplied);
@@ -73,7 +77,9 @@ export async function submitForm(
 
     forgetStateCounts(options.jobs.admin);
     const outcome = outcomeOf(result);
-    return (await isStored(submission.finish(outcome), options)) ? { to: { ...result.to, told } } : resultView(outcome);
+    return (await isStored(submission.finish(outcome, digest), options))
+      ? { to: { ...result.to, told } }
+      : resultView(outcome);
   } catch (error) {
     return errorView(error, options, effect);
   }
@@ -120,14 +126,16 @@ async function isStored(write: Promise<void>, { logger }: CheckedOptions): Promi
   }
 }
 
-function outcomeOf({ to, code, target, n = 0, left, dependents = 0 }: ActionResult): Outcome {
+function outcomeOf({ to, code, target, n = 0, left, dependents }: ActionResult): Outcome {
   const [name, key] = code.split('.') as [ActionName, string];
   const { kind, text, singular = text } = actions[name].notices[key]!;
   const filled = (n === 1 ? singular : text)
     .replace('{n}', numberText(n))
     .replace(
       '{dependents}',
-      dependents > 0 ? `, with ${numberText(dependents)} dependent job${dependents === 1 ? '' : 's'}` : '',
+      dependents?.count
+        ? `, with ${numberText(dependents.count, dependents.isMore)} dependent job${dependents.count === 1 ? '' : 's'}`
+        : '',
     )
     .replace('{left}', numberText(left?.count ?? 0, left?.isMore));
 
@@ -158,17 +166,23 @@ function noticeOf({ kind, target, text }: Outcome): Notice {
 /** The result of the submission that the URL names. It is read from the database, so a crafted link can't word it. */
 export async function resultNoticeIn(context: Context, options: CheckedOptions): Promise<Notice | null> {
   const told = context.query.get('told') ?? '';
-  const record = told === '' ? null : await submissionOf(context, options, told.replace(lateRepeat, '')).read();
+  const record = told === '' ? null : await submissionOf(context, options, told.split('_')[0]!).read();
   if (!record?.outcome) {
     return record && { kind: 'warn', text: uncertain };
   }
 
   const first = noticeOf(record.outcome);
-  if (!told.endsWith(lateRepeat)) {
+  if (!told.endsWith(lateRepeat) && !told.endsWith(otherText)) {
     return first;
   }
 
   const when = age(new Date(record.at / 1000), context.now);
+  if (told.endsWith(otherText)) {
+    const text = html`What you just submitted was not saved, because this form was already submitted ${when}. To make
+    another change, reload its page first.`;
+    return { kind: 'bad', text };
+  }
+
   return {
     kind: 'warn',
     text: html`This form was already submitted ${when}, and was not applied again. To repeat it, reload its page first.

@@ -99,8 +99,9 @@ function stateOf(status: LimitKeyStatus, now: Date): Content {
 function buttonsFor(access: Access, status: LimitKeyStatus): Html {
   // As JSON, because a browser rewrites the line breaks in a form field.
   const fields = { key: JSON.stringify(status.key) };
+  const withState = { ...fields, seen: overrideState(status) };
   const save = html`${overrideFields(status)} <button class="button primary">Save limits</button>`;
-  const clear = actionButton({ access, action: 'clear-key', label: 'Remove override', fields });
+  const clear = actionButton({ access, action: 'clear-key', label: 'Remove override', fields: withState });
 
   return html`<div class="row">
     ${
@@ -112,11 +113,15 @@ function buttonsFor(access: Access, status: LimitKeyStatus): Html {
       'Set limits…',
       'plain',
       html`<div class="stack">
-        ${actionForm({ access, action: 'limit-key', className: 'stack', fields, content: save })}
+        ${actionForm({ access, action: 'limit-key', className: 'stack', fields: withState, content: save })}
         ${status.override !== null && clear}
       </div>`,
     )}
   </div>`;
+}
+
+export function overrideState(status: LimitKeyStatus | undefined): string {
+  return JSON.stringify(status?.override ?? null);
 }
 
 function overrideFields({ limit, override }: LimitKeyStatus): Html {

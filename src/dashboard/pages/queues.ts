@@ -62,7 +62,7 @@ function buttonsFor({ access }: Context, { name, settings }: QueueRow) {
         access,
         action: 'limit-queue',
         className: 'stack',
-        fields: { queue: name },
+        fields: { queue: name, seen: settings?.maxRunning ?? '' },
         content: html`${limitField} <button class="button primary">Save limit</button>`,
       }),
     )}

@@ -114,10 +114,10 @@ function lastOf({ scope, lastState, lastJobId, lastFireAt }: RecurringSnapshot, 
     ${lastFireAt !== null && html`<span class="sub">${age(lastFireAt, now)}</span>`}`; // prettier-ignore
 }
 
-function buttonsFor({ access }: Context, { scope, id, isPaused }: RecurringSnapshot): Html {
+function buttonsFor({ access }: Context, { scope, id, isPaused, lastJobId }: RecurringSnapshot): Html {
   const fields = { scope, id };
   return html`<div class="row">
-    ${actionButton({ access, action: 'run-recurring', label: 'Run now', fields })}
+    ${actionButton({ access, action: 'run-recurring', label: 'Run now', fields: { ...fields, lastJob: lastJobId ?? '' } })}
     ${
       isPaused
         ? actionButton({ access, action: 'resume-recurring', label: 'Resume', fields })

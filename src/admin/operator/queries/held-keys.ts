@@ -2,11 +2,14 @@ import type { HeldMessageKey, HeldMessageKeys, Problem } from '../../../index.ts
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { Reader, Shown } from '../shown/reader.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { findMessages } from './messages.ts';
+import { findMessages, receivedStateOf } from './messages.ts';
 import { nullIfTooSlow } from './too-slow.ts';
 
+/** The `receivedStateOf()` a key's holder. A symbol, so that the CLI's JSON leaves it out. */
+export const holderState: unique symbol = Symbol('holderState');
+
 /** `lastError` is the holder's. */
-export type ShownKey = Shown<HeldMessageKey & { readonly lastError: string | null }>;
+export type ShownKey = Shown<HeldMessageKey & { readonly lastError: string | null; readonly [holderState]: string }>;
 
 export interface ShownKeys extends HeldMessageKeys {
   readonly keys: readonly ShownKey[];
@@ -38,7 +41,17 @@ export async function maskedKeys(
     const receipt = found?.receipts.find(({ id, consumer }) => id === idOf(held) && consumer === held.consumer);
     const { consumer, source, holderId, nextId, waiting, since } = held;
     const [key, lastError] = [receipt?.stored?.key ?? mask, receipt?.lastError ?? null];
-    return { consumer, source, key, holderId, nextId, waiting, since, lastError } as ShownKey;
+    return {
+      consumer,
+      source,
+      key,
+      holderId,
+      nextId,
+      waiting,
+      since,
+      lastError,
+      [holderState]: receivedStateOf(receipt),
+    } as ShownKey;
   });
   return { keys: masked, count: keys.length, isMore };
 }

@@ -20,6 +20,17 @@ export interface FoundMessages extends Pick<MessageMatches<never>, 'stoppedBy' |
   readonly receipts: readonly ShownReceipt[];
 }
 
+/** Changes when a received message fails permanently, and when its replay is requested or starts, but not with its retries. */
+export function receivedStateOf(message: ShownDeadLetter | ShownReceipt | undefined): string {
+  const failedAt = message && ('state' in message ? message.finishedAt : message.deadLetteredAt);
+  return failedAt ? `${failedAt.getTime()}${message.stored?.isReplaying ? ' replaying' : ''}` : 'unfinished';
+}
+
+/** Changes when an outgoing message stops or is resent, but not with its retries. */
+export function outgoingStateOf({ state, sendCount, finishedAt }: ShownOutgoing): string {
+  return state === 'review' ? `${state} ${sendCount} ${finishedAt?.getTime() ?? ''}` : state;
+}
+
 export const defaultDepth = 10_000;
 
 /** The characters of each document that a list reads at first. Masking blocks the event loop. */

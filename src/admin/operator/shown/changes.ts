@@ -75,6 +75,15 @@ interface Edit extends Omit<RepairOptions, 'repaired'> {
 /** The changes that need a text which their reader may not see. A step is identified by its position for that reason. */
 function changesOfHidden(reader: Reader, jobs: Control) {
   return {
+    /** Counts the jobs of its dependency graph that a parent's failure has cancelled. */
+    cancelledDependents: async (id: string) => {
+      const { jobs: family, isMore } = await jobs.family(id, { limit: 1000 });
+      return {
+        count: family.filter(job => job.id !== id && job.failureReason === 'cancelled_by_parent').length,
+        isMore,
+      };
+    },
+
     /** The job is read after its steps, so that its revision vouches for their positions. */
     redo: async (id: string, numbers: readonly number[], revision: number, options: RepairOptions) => {
       const steps = await stepsOf(jobs, id);

@@ -8,7 +8,7 @@ import { age } from '../time.ts';
 
 export function runAgainForm(
   { access, now }: Pick<Context, 'access' | 'now'>,
-  { name, state }: ShownDetails,
+  { name, state, revision }: ShownDetails,
   { audit, hasSteps }: { readonly audit: readonly ShownAuditEntry[]; readonly hasSteps: boolean },
 ): Html {
   const last = audit.find(({ action }) => action === 'run_again');
@@ -21,7 +21,18 @@ export function runAgainForm(
     ${state !== 'succeeded' && forceField}
     <button class="button danger">Run again</button>`;
 
-  return dropdown('Run again…', 'plain', actionForm({ access, action: 'run-again', className: 'stack', content }));
+  const fields = { revision, newestCopy: newestCopyId(audit) };
+
+  return dropdown(
+    'Run again…',
+    'plain',
+    actionForm({ access, action: 'run-again', className: 'stack', fields, content }),
+  );
+}
+
+/** Empty if the job has no copy. */
+export function newestCopyId(audit: readonly ShownAuditEntry[]): string {
+  return audit.map(({ details }) => details.copyId).find(id => typeof id === 'string') ?? '';
 }
 
 const forceField = html`<p>

@@ -45,7 +45,7 @@ export function jobButtons(
     access.mayDo('cancel-workflow') &&
       !isOffered('cancel') &&
       pendingMembers(steps.all) > 0 &&
-      cancelWorkflowForm(access),
+      cancelWorkflowForm(access, job),
     isOffered('purge') && purgeForm(access, fields),
   ];
 }
@@ -160,7 +160,7 @@ export function signalForm(
   });
 }
 
-function cancelWorkflowForm(access: Context['access']): Html {
+function cancelWorkflowForm(access: Context['access'], { finishedAt }: ShownDetails): Html {
   const content = html`<p>
       Cancels every unfinished member of this job’s batches, including nested ones. Only
       <code>onCancel</code> jobs undo completed work.
@@ -170,7 +170,13 @@ function cancelWorkflowForm(access: Context['access']): Html {
   return dropdown(
     'Cancel workflow…',
     'plain',
-    actionForm({ access, action: 'cancel-workflow', className: 'stack', content }),
+    actionForm({
+      access,
+      action: 'cancel-workflow',
+      className: 'stack',
+      fields: { seen: finishedAt?.getTime() },
+      content,
+    }),
   );
 }
 
