@@ -54,7 +54,13 @@ export async function run(argv: readonly string[], terminal: Terminal, connect: 
 }
 
 /** Whoever can run the CLI has the database's credentials, so masks only keep secrets out of terminals and logs. */
-const reader: Reader = { redact: 'secrets', scopes: 'all', mayReadPayloads: true, mayReadMessages: true };
+const reader: Reader = {
+  redact: 'secrets',
+  scopes: 'all',
+  mayReadPayloads: true,
+  mayReadMessages: true,
+  readsWhole: true,
+};
 
 async function runCommand(
   { command, args, values }: Parsed & { readonly command: Command },

@@ -30,9 +30,9 @@ test.each([
   expect(out + err).not.toMatch(new RegExp(`${original}|${edited}`));
 }); // prettier-ignore
 
-test('show prints the edited payload, and --json has both', async () => {
+test('show prints the edited payload, also as `payload` in --json', async () => {
   const { job } = JSON.parse((await operator.types('show', 'a', '--json')).out) as { job: Record<string, string> };
 
   expect((await operator.types('show', 'a')).out).toContain('second try');
-  expect([job.payload, job.repairedPayload].map(text => text!.includes('second try'))).toEqual([false, true]);
+  expect([job.payload, job.repairedPayload].map(text => text!.includes('second try'))).toEqual([true, true]);
 });

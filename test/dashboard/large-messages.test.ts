@@ -55,7 +55,7 @@ forEachDriver(driver => {
     ])('%j reads only its head, and so shows only the class of its error', async query => {
       const text = await read(query);
 
-      expect(text).toContain('RangeError');
+      expect(text).toContain('RangeError ‹hidden: content too large›');
       expect(text).not.toMatch(/swordfish|tok_4711|refused|key order:42|A-0/);
       expect(longestRead()).toBe(250_000);
     });
@@ -91,7 +91,7 @@ forEachDriver(driver => {
   test('the failing tab reads only the head of a message that is being replayed', async () => {
     await add({ id: 'm-1', content: large, error, state: 'queued', receipt: 'failed', at: null });
 
-    expect(await read({ page: 'messages', view: 'failing' })).toMatch(/RangeError 1/);
+    expect(await read({ page: 'messages', view: 'failing' })).toMatch(/RangeError ‹hidden: content too large› 1/);
     expect(longestRead()).toBe(250_000);
   });
 

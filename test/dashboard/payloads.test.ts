@@ -6,6 +6,7 @@ import { defineJob, type JobDetails } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { failJob } from './support/failed-job.ts';
+import { fieldsIn } from './support/listed.ts';
 import { fragments, RandomTexts } from './support/random-texts.ts';
 import { textOf, Visitor } from './support/visitor.ts';
 
@@ -37,6 +38,16 @@ forEachDriver(driver => {
   const visitor = new Visitor(on, { definitions: [note], redact: 'none' });
   const random = new RandomTexts(2);
   const texts = [fragments.join(''), ...Array.from({ length: 15 }, () => random.text())];
+
+  test('version 1.6, which reads the first `action` of a form, finds none that it knows', async () => {
+    await failJob(on, note.create({ pwd: 'hunter22' }, { id: 'a' }));
+    const page = { page: 'edit', scope: '', id: 'a' };
+    const fields = fieldsIn(await visitor.get(page));
+
+    expect(fields.action).toEqual(['v2', 'repair']);
+    await visitor.post(page, { ...fields, priority: '7' });
+    expect(await on.jobs.get('a')).toMatchObject({ priority: 7 });
+  });
 
   test('any string stays text in lists, on the page of its job and in its form', async () => {
     const harmless = markupIn(await pagesWith('harmless', 'harmless'));

@@ -62,6 +62,11 @@ describe('secrets', () => {
   test.each([
     'TokenExpiredError: jwt expired',
     'invalid card: expired',
+    'AuthorizationFailed: The client may not write',
+    'authorization_pending: the user has not finished',
+    'Payment authorization: declined, insufficient funds (51)',
+    'OAuth: invalid_grant',
+    'auth: connection refused',
     'GET http://auth:8080/users?page=2 answered 503',
     'Bearer token is missing',
     '{"field":"password","message":"too short","methods":["card","cash"],"tokenCount":12}',
@@ -125,6 +130,39 @@ describe('secrets', () => {
     '["‹hidden /card›"]',
   ])('can’t be moved to where they would be shown: %s', edited => {
     expect(() => saved(edited, text)).toThrow('can’t be moved');
+  });
+
+  test.each(['{"pwd":"‹hidden /pwd›"}', '{"a":"see \\u2039hidden›"}', '{"‹hidden":1}'])(
+    'a mask that the stored payload lacks is refused, although that hides nothing: %s',
+    edited => expect(() => saved(edited, '{"a":1}')).toThrow('doesn’t match a stored value'),
+  );
+
+  test('a mask that the stored payload has may stay', () => {
+    expect(saved('{"a":"x ‹hidden› z"}', '{"a":"x ‹hidden› y"}')).toBe('{"a":"x ‹hidden› z"}');
+  });
+
+  test.each([
+    'Authorization: Custom qxz zj',
+    'sent header authorization: custom qxz',
+    'sent with Authorization: Token qxz',
+    'sent with Authorization: Custom qxz4',
+    'Proxy-Authorization: Digest a="qxz", b=zj',
+    'setCookie: a=qxz; b=zj',
+    'auth: ann:qxz',
+  ])('are masked to the end of %j', line => expect(masked(line)).toMatch(/^[^:]+: ‹hidden›$/));
+
+  test('within a string are all that another text loses of it, unless its key or a neighbor names it', () => {
+    const url = 'https://api.exmaple.com/hook?token=abcdef';
+    const inText = (payload: object) => {
+      return masked(
+        `${url} https://api.exmaple.com/b abcdef`,
+        redacted(JSON.stringify(payload), 'secrets', job).secrets,
+      );
+    };
+
+    expect(inText({ url })).toBe('https://api.exmaple.com/hook?token=‹hidden› https://api.exmaple.com/b ‹hidden›');
+    expect(inText({ secret: url })).not.toContain('exmaple');
+    expect(inText({ name: 'secret', value: url })).not.toContain('exmaple');
   });
 
   test('are hidden in other texts, too', () => {

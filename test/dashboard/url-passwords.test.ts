@@ -88,9 +88,10 @@ describe('in a text', () => {
 describe('in a payload', () => {
   const json = '{"url":"postgres://app:hunter2@db/shop"}';
 
-  test('the whole URL is hidden, so that an edit cannot send its password to another host', () => {
-    expect(payloadOf(json).text).toBe('{"url":"‹hidden /url›"}');
-    expect(() => restored('{"url":"postgres://app:‹hidden password /url›@db"}', json, payloadOf)).toThrow(
+  test('a URL is shown around its password, but an edit cannot send its password to another host', () => {
+    expect(payloadOf(json).text).toBe('{"url":"postgres://app:‹hidden /url›@db/shop"}');
+    expect(restored(payloadOf(json).text, json, payloadOf)).toBe(json);
+    expect(() => restored('{"url":"postgres://app:‹hidden /url›@other/shop"}', json, payloadOf)).toThrow(
       'enter a new value',
     );
   });

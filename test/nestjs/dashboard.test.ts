@@ -97,6 +97,7 @@ test('the priority of a job with a large payload is saved behind the default bod
 
   expect([...form.matchAll(/ name="(\w+)"/g)].map(([, name]) => name)).toEqual([
     'action',
+    'action',
     'revision',
     'request',
     'queue',

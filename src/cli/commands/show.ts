@@ -38,7 +38,8 @@ function jsonOf({ job, why, attempts, log, steps, family, audit }: JobReport) {
   const [stored, unstored] = [true, false].map(kind => entries.filter(({ isStored }) => isStored === kind));
 
   return {
-    job,
+    // The payload that the job runs with.
+    job: { ...job, payload: job.repairedPayload ?? job.payload },
     attempts,
     why,
     ...(log.lines.length > 0 && { log }),

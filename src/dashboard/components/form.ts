@@ -1,5 +1,6 @@
 import type { Access, ActionName } from '../access/access.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
+import { formVersion } from '../http/request.ts';
 import { linkWith } from '../links.ts';
 import type { Context } from '../pages/page.ts';
 import { typedTime } from '../typed-times.ts';
@@ -22,7 +23,8 @@ interface ActionForm {
 /** A form that posts an action. Autocomplete is off, or Back would fill the form of a new situation with old values. */
 export function actionForm({ access, action, fields = {}, content, className, href, id }: ActionForm): Html {
   // The browser script identifies a form by the fields before `request`, because a CSRF token may differ each time.
-  const hidden = [...Object.entries({ action, ...fields, request: access.requestId }), ...access.formFields];
+  const own = Object.entries({ action, ...fields, request: access.requestId });
+  const hidden = [['action', formVersion], ...own, ...access.formFields];
   const attributes = [id !== undefined && html`id="${id}"`, href !== undefined && html` action="${href}"`];
   return html` <form method="post" class="${className}" autocomplete="off" ${attributes}>
     ${hidden.map(([name, value]) => value != null && html`<input type="hidden" name="${name}" value="${value}" />`)}

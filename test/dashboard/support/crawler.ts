@@ -56,7 +56,7 @@ export class Crawler {
           ([, name]) => name!,
         );
 
-        for (const action of [...(fields.action ?? []), ...buttons]) {
+        for (const action of [...(fields.action?.slice(1) ?? []), ...buttons]) {
           if (!this.#isNew([action, query.page, fields.confirmed])) continue;
 
           const typed = fields.count ?? [];

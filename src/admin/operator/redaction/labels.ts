@@ -10,7 +10,7 @@ const secretWord = new RegExp(`(?:${distinctWords}|\\b(?:${shortWords}))(?:s|key
 const distinctWord = new RegExp(distinctWords, 'i');
 /** Names that describe a secret without holding one, such as `tokenCount`, `maxTokens` and `TokenExpiredError`. */
 const description =
-  /-(?:count|type|length|status|method|enabled|required|at|error|exception)$|\b(?:max|total|input|output)-tokens$/;
+  /-(?:count|type|length|status|method|enabled|required|at|error|exception|failed|failure|denied|pending|(?:mis)?match)$|\b(?:max|total|input|output)-tokens$/;
 
 /** Whether a key, a label or a parameter with this name has a secret value. */
 export function isSecretKey(key: string): boolean {
@@ -60,7 +60,17 @@ function isLabel(before: string, key: string, separator: string, rest: string): 
 
   // Neither `http://auth:8080` nor "invalid card: expired" reveals anything.
   const isHost = /(?:\/\/|@)$/.test(before) && /^\d{1,5}\b/.test(rest);
-  return separator !== ':' || !(isHost || (/card$/i.test(key) && /^\w/.test(rest)));
+  return separator !== ':' || !(isHost || (/card$/i.test(key) && /^\w/.test(rest)) || isReason(before, key, rest));
+}
+
+/** Plain words, the first of which is no scheme of the `Authorization` header. */
+const reason =
+  /^(?!(?:basic|bearer|digest|token|negotiate|ntlm|bot|key|apikey)\b)[a-z_]{2,30}(?:$|[,;\n]|\.(?!\S)| \(| [a-z]+(?:$|[\s,;]))/i;
+
+/** Whether the label is the subject of an error, as in `OAuth: invalid_grant` and `Payment authorization: declined`. */
+function isReason(before: string, key: string, rest: string): boolean {
+  const isInSentence = /^authorization$/i.test(key) && /[a-z](?<!headers?) $/i.test(before);
+  return (isInSentence || /^o?auth$/i.test(key)) && reason.test(rest) && !/^\w+[A-Z]/.test(rest);
 }
 
 /** A cut may have replaced the middle of a value with an ellipsis. */
@@ -75,7 +85,7 @@ function valueLength(before: string, key: string, rest: string): number {
   const patterns = [
     /[?&]$/.test(before) && /^[^\s&"]*(?: … [^\s&"]+)?/,
     /; ?$/.test(before) && /^[^\r\n;"]*/,
-    /authorization|cookie/i.test(key) && /^.*/,
+    /(?:authorization|cookies?)(?:[_-]?headers?)?$/i.test(key) && /^.*/,
     bareValue,
   ];
   return Math.max(...patterns.map(pattern => (pattern && pattern.exec(rest)?.[0].length) || 0));

@@ -12,15 +12,18 @@ export type MessageMask = (text: string, kind: 'field' | 'error') => string;
 /** What a user without `mayReadMessages` gets. */
 export const restrictedMask: MessageMask = (text, kind) => (kind === 'error' ? errorKindText(text) : mask);
 
+const tooLarge = '‹hidden: content too large›';
+const reducedMask: MessageMask = (text, kind) => (kind === 'error' ? `${errorKindText(text)} ${tooLarge}` : mask);
+
 /**
  * The one rule for the errors, key, correlation id and receipt of a message.
  *
  * @param contents none if the content isn't available. If one is cut, nothing can tell what is secret
  */
 export function messageMask(reader: Reader, contents: readonly ContentHead[]): MessageMask {
-  if (!mayShow(reader, contents)) return restrictedMask;
+  if (!mayShow(reader, contents)) return reader.mayReadMessages ? reducedMask : restrictedMask;
 
-  const secrets = contents.flatMap(({ content }) => [...redactedContent(content, reader.redact).hidden.values()]);
+  const secrets = contents.flatMap(({ content }) => redactedContent(content, reader.redact).secrets);
   const redact = createRedactor(reader, secrets);
   return text => redact(text);
 }
@@ -32,21 +35,21 @@ export function mayShow({ mayReadMessages, redact }: Reader, contents: readonly 
 const wholeMask = '‹hidden content›';
 
 /** Masks a message's content like a payload. Content that isn't JSON has no keys or paths, so a doubt hides all of it. */
-export function redactedContent(content: string, redact: RedactOptions['redact']): Redacted {
+export function redactedContent(content: string, redact: RedactOptions['redact']): Pick<Redacted, 'text' | 'secrets'> {
   if (isJson(content)) {
     return redacted(content, typeof redact === 'function' ? hidingOnError(redact) : redact, noJob());
   }
 
   if (redact !== 'none' && (redact !== 'secrets' || isSecretKey(content))) {
-    return { text: wholeMask, hidden: new Map([[wholeMask, JSON.stringify(content)]]) };
+    return { text: wholeMask, secrets: [JSON.stringify(content)] };
   }
 
   return {
-    // Lazy, because masking a long text is slow, and a list needs only `hidden`.
+    // Lazy, because masking a long text is slow, and a list needs only `secrets`.
     get text() {
       return withoutSecrets(content, { redact });
     },
-    hidden: new Map(),
+    secrets: [],
   };
 }
 

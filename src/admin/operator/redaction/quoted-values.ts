@@ -88,7 +88,7 @@ function spansOf(isHidden: Uint8Array): Span[] {
 }
 
 /** Replaces each span with a mask. Overlapping spans share one. */
-export function withMasks(text: string, spans: readonly Span[]): string {
+export function withMasks(text: string, spans: readonly Span[], replacement = mask): string {
   const visible: string[] = [];
   let offset = 0;
   for (const { start, end } of spans.toSorted((a, b) => a.start - b.start)) {
@@ -96,5 +96,5 @@ export function withMasks(text: string, spans: readonly Span[]): string {
     offset = Math.max(offset, end);
   }
 
-  return [...visible, text.slice(offset)].join(mask);
+  return [...visible, text.slice(offset)].join(replacement);
 }

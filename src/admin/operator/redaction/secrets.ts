@@ -9,25 +9,43 @@ import type { RedactOptions } from './options.ts';
 /** A payload with each secret replaced by a placeholder that names its path, so it can be edited and then restored. */
 export interface Redacted {
   readonly text: string;
-  /** The stored JSON of each hidden value, by placeholder. */
+  /** The stored JSON of each hidden value, by the string that replaces it. */
   readonly hidden: ReadonlyMap<string, string>;
+  /** The path of each, by the same string. */
+  readonly paths: ReadonlyMap<string, string>;
+  /** What to mask in other texts, as JSON: the hidden values, or only the secrets within them. */
+  readonly secrets: readonly string[];
+}
+
+interface HiddenValue extends JsonValue {
+  /** Whether it is a string that is hidden only for the secrets within it. */
+  readonly isPartly?: boolean;
 }
 
 export function redacted(text: string, redact: RedactOptions['redact'], job: JobDetails): Redacted {
   const hidden = new Map<string, string>();
+  const paths = new Map<string, string>();
+  const secrets: string[] = [];
   const parts: string[] = [];
   const repeats = new Map<string, number>();
   let offset = 0;
-  for (const { path, start, end } of hiddenValues(text, redact, job)) {
+  for (const { path, start, end, isPartly } of hiddenValues(text, redact, job)) {
+    const string = isPartly ? stringAt(text, { start, end }) : '';
     const placeholder = placeholderFor(path, repeats);
-    hidden.set(placeholder, text.slice(start, end));
-    parts.push(text.slice(offset, start), JSON.stringify(placeholder));
+    const shown = url.test(string) ? withMasks(string, secretSpans(string), placeholder) : placeholder;
+    hidden.set(shown, text.slice(start, end));
+    paths.set(shown, path);
+    secrets.push(isPartly ? JSON.stringify(secretsIn(string)) : text.slice(start, end));
+    parts.push(text.slice(offset, start), JSON.stringify(shown));
     offset = end;
   }
   parts.push(text.slice(offset));
 
-  return { text: parts.join(''), hidden };
+  return { text: parts.join(''), hidden, paths, secrets };
 }
+
+/** A URL is shown around its secrets, so that a mistyped host can be seen. It is still restored only as a whole. */
+const url = /^[a-z][\w+.:-]{0,40}:\/\/[!#-[\]-~]{1,2000}$/i;
 
 /**
  * Redacts a string such as an error: values after a key like `password`, the passwords of URLs, and the values hidden
@@ -104,13 +122,13 @@ const maxPaths = 4_000_000;
  * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
  * length, so a payload beyond `maxExamined` or `maxPaths` is hidden whole.
  */
-function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDetails): readonly JsonValue[] {
+function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDetails): readonly HiddenValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
   if (redact === 'none' || redact === 'all') {
     return redact === 'all' ? whole : [];
   }
 
-  const found: JsonValue[] = [];
+  const found: HiddenValue[] = [];
   // A container is yielded after its children, which wait here for it.
   const waiting: JsonValue[] = [];
   let examined = 0;
@@ -126,14 +144,16 @@ function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDet
     const isHidden =
       (redact !== 'secrets' && redact(path, JSON.parse(text.slice(start, end)), job)) ||
       (key !== null && isSecretKey(key)) ||
-      secretsIn(stringAt(text, value)).length > 0 ||
       // Paths repeat keys, so an object with a secret in a key, which may be a URL, is hidden whole.
       children.some(child => child.key?.includes('/') && secretsIn(child.key).length > 0);
     for (const each of isHidden ? [value] : namedBySibling(text, children)) found.push(each);
+    if (!isHidden && secretsIn(stringAt(text, value)).length > 0) found.push({ ...value, isPartly: true });
   }
 
   let offset = 0;
-  const outermost = found.sort((a, b) => a.start - b.start).filter(each => each.start >= offset && (offset = each.end));
+  // A string that its neighbor names is secret as a whole.
+  found.sort((a, b) => a.start - b.start || Number(a.isPartly ?? 0) - Number(b.isPartly ?? 0));
+  const outermost = found.filter(each => each.start >= offset && (offset = each.end));
   return outermost.reduce((sum, { path }) => sum + path.length, 0) > maxPaths ? whole : outermost;
 }
 
@@ -155,14 +175,18 @@ function stringAt(json: string, { start, end }: Span): string {
   return json[start] === '"' ? (JSON.parse(json.slice(start, end)) as string) : '';
 }
 
-/** The labelled values and URL passwords in a string of a payload. One of them hides the whole string. */
+/** The labelled values and URL passwords in a string of a payload. */
 function secretsIn(value: string): string[] {
   if (!/[:=,]|bearer/i.test(value)) {
     return [];
   }
 
   const text = withoutColors(value);
-  return [...labelledValues(text), ...urlPasswords(text)].map(({ start, end }) => text.slice(start, end));
+  return secretSpans(text).map(({ start, end }) => text.slice(start, end).replace(/^\\*["'`](.*?)\\?["'`]$/, '$1'));
+}
+
+function secretSpans(text: string): Span[] {
+  return [...labelledValues(text), ...urlPasswords(text)];
 }
 
 /** For a duplicate key, placeholders after the first get a numeric suffix. */
@@ -173,16 +197,11 @@ function placeholderFor(path: string, repeats: Map<string, number>): string {
   return `‹hidden ${path === '' ? 'payload' : path}›${count === 1 ? '' : count}`;
 }
 
-export function pathOf(placeholder: string): string {
-  const [, name = ''] = /^‹hidden (.*)›\d*$/s.exec(placeholder) ?? [];
-  return name === 'payload' ? '' : name;
-}
-
 /** How a text may repeat the strings and numbers of a hidden JSON value, or the secrets within those strings. */
 function spellingsOf(stored: string): string[] {
   const scalars = [...valuesIn(stored)]
     .map(value => (/[\d-]/.test(stored[value.start]!) ? stored.slice(value.start, value.end) : stringAt(stored, value)))
-    .flatMap(text => [text, ...secretsIn(text).map(secret => secret.replace(/^\\*["'`](.*?)\\?["'`]$/, '$1'))])
+    .flatMap(text => [text, ...secretsIn(text)])
     .flatMap(text => (/^(?:basic|bearer|token) /i.test(text) ? [text, text.slice(text.indexOf(' ') + 1)] : text));
 
   // An error may quote a string as it is, escaped as in JSON, or as the library's own messages escape it. A logged
@@ -197,6 +216,6 @@ function percentDecoded(text: string): string {
   return text.replace(/(?:%[\da-f]{2})+/gi, found => Buffer.from(found.replaceAll('%', ''), 'hex').toString());
 }
 
-export function escaped(text: string): string {
+function escaped(text: string): string {
   return JSON.stringify(text).slice(1, -1);
 }

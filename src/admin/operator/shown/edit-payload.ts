@@ -7,8 +7,8 @@ import {
   type JobDetails,
   type Submission,
 } from '../../../index.ts';
-import { compacted, valuesIn } from '../redaction/json-text.ts';
-import { escaped, pathOf, redacted, type Redacted } from '../redaction/secrets.ts';
+import { compacted, tokensOf, valuesIn } from '../redaction/json-text.ts';
+import { redacted, type Redacted } from '../redaction/secrets.ts';
 import { maskOf } from './job-mask.ts';
 import type { Reader } from './reader.ts';
 
@@ -97,7 +97,7 @@ function messageOf(error: unknown): string {
  * @throws PayloadEditError
  */
 export function restored(edited: string, original: string, redact: (json: string) => Redacted): string {
-  const { hidden } = redact(original);
+  const { hidden, paths } = redact(original);
   const kept: string[] = [];
   const parts: string[] = [];
   let offset = 0;
@@ -105,29 +105,28 @@ export function restored(edited: string, original: string, redact: (json: string
     const text = edited.slice(start, end);
     const placeholder = text.startsWith('"') ? (JSON.parse(text) as string) : '';
     const stored = hidden.get(placeholder);
-    if (stored !== undefined && pathOf(placeholder) === path) {
+    if (stored !== undefined && paths.get(placeholder) === path) {
       kept.push(placeholder);
       parts.push(edited.slice(offset, start), stored);
       offset = end;
-    } else if (isAltered(placeholder, hidden)) {
-      throw new PayloadEditError(
-        `${placeholder} doesn’t match a stored value. Restore the original placeholder, or enter a new value.`,
-      );
     }
   }
   parts.push(edited.slice(offset));
 
   const whole = parts.join('');
-  const candidates = whole.includes('‹hidden ') ? [...hidden.keys()] : [];
-  const left = candidates.find(placeholder => whole.includes(escaped(placeholder)));
+  const storedMasks = masksIn(original);
+  const left = [...masksIn(whole)].find(each => !storedMasks.has(each));
   if (left !== undefined) {
-    throw new PayloadEditError(`${left} can’t be moved. Return it to its original position, or enter a new value.`);
+    throw new PayloadEditError(
+      [...hidden.keys()].some(known => known.includes(left))
+        ? `${left} can’t be moved, nor the text around it changed. Undo that, or enter a new value.`
+        : `${left} doesn’t match a stored value. Restore the original placeholder, or enter a new value.`,
+    );
   }
 
-  const stillHidden = new Set(
-    Array.from(redact(whole).hidden, ([placeholder, stored]) => pathOf(placeholder) + stored),
-  );
-  const exposed = kept.find(placeholder => !stillHidden.has(pathOf(placeholder) + hidden.get(placeholder)));
+  const after = redact(whole);
+  const stillHidden = new Set(Array.from(after.hidden, ([shown, stored]) => after.paths.get(shown)! + stored));
+  const exposed = kept.find(shown => !stillHidden.has(paths.get(shown)! + hidden.get(shown)));
   if (exposed !== undefined) {
     throw new PayloadEditError(`This edit would reveal ${exposed}. Keep the name beside it, or enter a new value.`);
   }
@@ -135,7 +134,8 @@ export function restored(edited: string, original: string, redact: (json: string
   return whole;
 }
 
-/** Detects an edited placeholder, which would otherwise be stored as the value. */
-function isAltered(text: string, hidden: Redacted['hidden']): boolean {
-  return hidden.size > 0 && /(?:^|[:=])‹hidden /.test(text) && ![...hidden.keys()].some(known => text.includes(known));
+/** The masks and placeholders in the keys and strings of valid JSON. */
+function masksIn(json: string): Set<string> {
+  const strings = tokensOf(json).filter(({ text }) => text.startsWith('"'));
+  return new Set(strings.flatMap(({ text }) => (JSON.parse(text) as string).match(/‹hidden[^›]{0,200}›?/g) ?? []));
 }

@@ -1,4 +1,3 @@
-import { errorKind } from '../../../core/input/error-kind.ts';
 import { groupPattern } from '../../../core/input/error-pattern.ts';
 import type { DeadLetterGroup, DeadLetterGroups } from '../../../index.ts';
 import { errorOf, failedGroups, groupsByKind, maxPolled, type FailedGroupsOption } from '../../dead-letter-groups.ts';
@@ -61,8 +60,8 @@ export async function shownGroups(
   const shown = groups.map(({ id, name, version, state, reason, pattern, count, last, examples, error }) => {
     if (error !== null) {
       // Masking comes first, because a secret without its digits isn't recognized: `hunter2` would become `hunter…`.
-      const { isRestricted, text } = maskFor(examples[0]!);
-      pattern = isRestricted ? errorKind(error).text : groupPattern(text(error), text);
+      const { isRestricted, text, error: reduced } = maskFor(examples[0]!);
+      pattern = isRestricted ? reduced(error) : groupPattern(text(error), text);
     }
     return asShown({ id, name, version, state, reason, pattern, count, last, examples });
   });

@@ -8,6 +8,8 @@ export interface Reader extends RedactOptions {
   /** Without it, the reader is restricted: they get no text that a producer or a handler wrote. */
   readonly mayReadPayloads: boolean;
   readonly mayReadMessages: boolean;
+  /** Whether lists read payloads and contents of any size to mask their rows, which a page has no time for. */
+  readonly readsWhole?: boolean;
 }
 
 declare const brand: unique symbol;
@@ -34,10 +36,13 @@ export class ScopeError extends Error {
 /** The stored data within a reader's scopes, unmasked. */
 export class Source {
   readonly reader: Reader;
+  /** How much of large payloads the lists of this request may still read. */
+  bytesLeft: number;
   readonly #jobs: DashboardJobs;
 
   constructor(reader: Reader, jobs: DashboardJobs) {
     this.reader = reader;
+    this.bytesLeft = reader.readsWhole ? Infinity : 10_000_000;
     this.#jobs = jobs;
   }
 

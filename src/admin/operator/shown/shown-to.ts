@@ -36,6 +36,7 @@ export function shownTo(given: Reader, jobs: DashboardJobs) {
   const reader: Reader = {
     redact: given.redact,
     scopes: given.scopes,
+    readsWhole: given.readsWhole === true,
     mayReadPayloads: given.mayReadPayloads && !isAllHidden,
     mayReadMessages: given.mayReadMessages && !isAllHidden,
   };
