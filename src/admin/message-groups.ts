@@ -26,7 +26,7 @@ export interface InboxGroup {
   readonly name: string;
   /**
    * The first line of the error and of its innermost cause, or a schema's first issue, with `…` in place of ids and
-   * numbers other than HTTP status codes. Not masked.
+   * numbers other than statuses and error codes. Not masked.
    */
   readonly pattern: string | null;
   /** How many of the examined dead letters belong to the group. */
