@@ -66,8 +66,7 @@ export async function planForList(context: Context, name: BulkName, until: Date)
   const isLiteral = context.query.get('match') !== 'displayed';
   // No filter of the API hides matches in redacted values, or has all meanings of a search text, so the action must
   // name its jobs individually.
-  const { text, subject } = target.filter;
-  const differsFromFilter = text !== undefined || (subject !== undefined && context.access.redact !== 'none');
+  const differsFromFilter = target.filter.text !== undefined;
   // No timestamp records when a job was requeued or started, so `until` can't exclude jobs that begin to match after
   // the preview. A cancel therefore names its jobs individually, if the confirmation form can hold them (500).
   const listsJobs =
@@ -126,8 +125,8 @@ export function planForSelection(context: Context, name: BulkName, until: Date, 
     throw new BadRequestError(`Too many jobs selected. Select at most ${maxBatchSize.toLocaleString('en')}.`);
   }
 
-  // Drop the text and the subject: the count would reveal whether a redacted value matches them.
-  const { text: _, textIn: __, group: ___, subject: ____, ...filter } = jobListOf(context).filter;
+  // Drop the text: the count would reveal whether a redacted value matches it.
+  const { text: _, textIn: __, group: ___, ...filter } = jobListOf(context).filter;
   const keys = selected.map(decodeJobKey);
   const targets = [...new Set(keys.map(({ scope }) => scope))].map(scope => {
     const ids = keys.filter(key => key.scope === scope).map(({ id }) => id);

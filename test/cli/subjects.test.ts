@@ -43,8 +43,11 @@ test.each(['order:42', ' order:42 '])('find looks up the subject "%s"', async te
   expect([code, JSON.parse(out), err]).toMatchObject([0, { jobs: [{ id: 'a' }] }, '']);
 });
 
-test.each(['order:42', 'order:421'])("find lists the job %s, and then the subject's jobs, each once", async id => {
-  await on.jobs.submit([remind.create('7', { id }), remind.create('42', { id: 'c' })]);
+test.each([
+  ['order:42', 'order:7'],
+  ['order:42:mail', 'shop:7'],
+])("find lists the job %s, and then the subject's jobs, each once", async (id, subject) => {
+  await on.jobs.submit([remind.create('7', { id, subject }), remind.create('42', { id: 'c' })]);
   const idsFor = async (text: string) =>
     (JSON.parse((await operator.types('find', text, '--json')).out) as { jobs: Array<{ id: string }> }).jobs.map(job => job.id); // prettier-ignore
 
@@ -52,6 +55,15 @@ test.each(['order:42', 'order:421'])("find lists the job %s, and then the subjec
 
   await on.jobs.submit(remind.create('9', { id: 'order:9' }));
   expect(await idsFor('order:9')).toEqual(['order:9']);
+});
+
+test('find leaves out the jobs of a longer subject, and the preview of --text shows them', async () => {
+  await on.jobs.submit(remind.create('420', { id: 'longer', metadata: { about: 'order:420' } }));
+
+  expect(JSON.parse((await operator.types('find', 'order:42', '--json')).out)).toMatchObject({ jobs: [{ id: 'a' }] });
+  expect((await operator.types('cancel', '--text', 'order:42')).out).toMatch(
+    /longer +order:420 .*use --subject order:42\./s,
+  );
 });
 
 test('find takes a text that is too long for a subject', async () => {

@@ -122,8 +122,9 @@ forEachDriver(driver => {
   });
 
   const rules: Array<DashboardOptions['redact']> = ['secrets', path => path === '/card'];
-  test.each(rules)('with redact %p, a right guess gets the same pages as a wrong one', async redact => {
-    const [payload, options] = [{ card: { pin: 'zq7351' } }, { subject: 'pin:zq7351', metadata: { pin: 'zq7351' } }];
+  test.each(rules)('with redact %p, a right guess of a part gets the same pages as a wrong one', async redact => {
+    const payload = { card: { pin: 'zq7351' } };
+    const options = { subject: 'pin:zq7351:a', metadata: { pin: 'zq7351:a' } };
     await failJob(on, job('failed', payload, options));
     await on.jobs.submit(several('queued', 51, payload, options));
     on.clock.advance(1000);
@@ -237,19 +238,26 @@ forEachDriver(driver => {
 
       expect(textOf(groups.text)).toMatch(/Subject order:42 .* 1 (just now|1 s ago)/);
       for (const [page, label] of [
-        [failed, 'Retry all'],
-        [groups, 'Retry all'],
         [groups, 'View as list'],
         [groups, '[^<]*route'],
       ] as const) {
         expect(idsIn(await visitor.get(linkIn(page, label)))).toEqual(['a']);
       }
+      for (const page of [failed, groups]) {
+        expect(textOf((await visitor.get(linkIn(page, 'Retry all'))).text)).toContain('Retry 1 job');
+      }
+      const button = linkIn(groups, 'Retry all')!;
+      await visitor.post(button, fieldsIn(await visitor.get(button)));
+      expect([await on.jobs.get('a'), await on.jobs.get('b')]).toMatchObject([
+        { state: 'queued' },
+        { state: 'failed' },
+      ]);
     });
 
     test('is searched beyond hundreds of jobs that almost match', async () => {
       await on.jobs.submit(job('wanted', { customerId: 42 }, { subject: 'shop:1' }));
       on.clock.advance(1000);
-      await on.jobs.submit(several('other', 250, { customerId: 7, size: 42 }, { subject: 'shop:1' }));
+      await on.jobs.submit(several('other', 250, { secret: { customerId: 42 } }, { subject: 'shop:1' }));
 
       const first = await visitor.get({ page: 'jobs', subject: 'shop:1', text: 'customer 42' });
 
@@ -283,13 +291,60 @@ forEachDriver(driver => {
       expect(await on.jobs.get('a')).toMatchObject({ state: 'failed' });
     });
 
-    test('that hundreds of jobs mask gets no link to a next page', async () => {
-      await on.jobs.submit(several('a', 251, {}, { subject: 'token:hunter2' }));
+    test('or metadata value matches as a whole even if it is masked, and stays masked', async () => {
+      const options = { subject: 'user:u_1234', metadata: { tenant: 'acme' } };
+      await on.jobs.submit([
+        job('masked', { secret: { userId: 'u_1234', tenant: 'acme' } }, options),
+        job('shown', {}, options),
+      ]);
+      on.clock.advance(1000);
 
-      expect((await search('token:hunter2')).text).not.toContain('cursor=');
+      for (const [query, shown] of [
+        [{ subject: 'user:u_1234' }, 'user:‹hidden›'],
+        [{ text: 'user:u_1234' }, 'Subject user:‹hidden›'],
+        [{ text: 'tenant=acme' }, 'Metadata tenant=‹hidden›'],
+      ] as const) {
+        const list = await visitor.get({ page: 'jobs', view: 'waiting', ...query });
+        const preview = await visitor.get(linkIn(list, 'Cancel all'));
+
+        expect([query, idsIn(list).sort(), fieldsIn(preview).job?.length]).toEqual([query, ['masked', 'shown'], 2]);
+        expect(textOf(list.text)).toContain(shown);
+      }
     });
 
-    test('whose prefix names a secret is found only if the payload shows the rest', async () => {
+    test('selects neither jobs of another order nor other fields that mention an order', async () => {
+      await on.jobs.submit([
+        job('subject', {}, { subject: 'order:42' }),
+        job('key', { order: 42 }),
+        job('camel', { orderId: 42 }, { subject: 'shop:1' }),
+        job('snake', { order_id: '42' }),
+        job('total', { orderTotal: 42, lines: [{ sortOrder: 42 }] }),
+        job('other', { orderId: 42, replaces: 'order:42' }, { subject: 'order:7' }),
+      ]);
+      on.clock.advance(1000);
+
+      for (const text of ['order:42', 'Order #42']) {
+        const preview = await visitor.get({ page: 'bulk', do: 'bulk-cancel', text, match: 'displayed' });
+        const ids = ['camel', 'key', 'snake', 'subject'];
+
+        expect(idsIn(await search(text)).sort()).toEqual(ids);
+        expect(fieldsIn(preview).job).toHaveLength(ids.length);
+      }
+    });
+
+    test("doesn't keep a search from finding its job by the start of a value, or by a key", async () => {
+      await on.jobs.submit([
+        job('invoice', { number: 'INV-2027-0012' }, { subject: 'INV-2027-0012' }),
+        job('mail', { to: 'ann42@example.com' }, { subject: 'ann42@example.com' }),
+        job('charge', { key: 'order:42:charge' }, { subject: 'order:42' }),
+      ]);
+
+      for (const [text, id] of Object.entries({ 'INV-2027': 'invoice', ann42: 'mail', 'order:42:charge': 'charge' })) {
+        expect(idsIn(await search(text))).toEqual([id]);
+      }
+    });
+
+    test('whose prefix names a secret is shown only if the payload shows the rest', async () => {
       const shown = ['password-reset:42', 'api-key:team:7', 'shop:1:token:user:42', 'password-reset:ann@example.org'];
       const masked = ['token:hunter2', 'token:4', 'token:42:hunter2', 'cvv:123', 'token:abcd', 'token:guess'];
       const payload = { userId: 42, team: { id: 7 }, to: ['ann@example.org'], cvv: 123, token: 'abcd', copy: 'abcd' };
@@ -299,7 +354,7 @@ forEachDriver(driver => {
       for (const [index, subject] of [...shown, ...masked].entries()) {
         const isFound = idsIn(await visitor.get({ page: 'jobs', subject })).length > 0;
         const isShown = (await visitor.get({ page: 'job', id: `${index}` })).text.includes(subject);
-        expect([subject, isFound, isShown]).toEqual([subject, shown.includes(subject), shown.includes(subject)]);
+        expect([subject, isFound, isShown]).toEqual([subject, true, shown.includes(subject)]);
       }
       expect(idsIn(await search('password-reset:42'))).toEqual(['0']);
     });

@@ -1,3 +1,4 @@
+import { hasSubjectForm } from '../../admin/operator/queries/subject-form.ts';
 import type { ShownJob, ShownJobs } from '../../admin/operator/shown/shown-to.ts';
 import { epochMsOf, type Instant } from '../../core/input/instant.ts';
 import { activeStates, type BulkAnswer, type BulkOptions, type JobFilter, type JobState } from '../../index.ts';
@@ -210,11 +211,16 @@ async function changeMatching(
       ...(change.requeues && { order: 'oldest' }),
     });
     previewOutput.table(
-      jobColumns,
-      jobs.map(job => jobRow(job, now)),
+      jobColumns.toSpliced(1, 0, { title: 'SUBJECT' }),
+      jobs.map(job => jobRow(job, now).toSpliced(1, 0, job.subject ?? '')),
     );
     if (preview > jobs.length) {
       previewOutput.line(`… and ${isMore ? 'many' : formatNumber(preview - jobs.length)} more`);
+    }
+    if (filter.text !== undefined && hasSubjectForm(filter.text)) {
+      previewOutput.line(
+        `--text also matches longer values, such as ${filter.text}0. For one subject, use --subject ${filter.text}.`,
+      );
     }
     await askConfirmation();
   } else if (skipped === 0) {

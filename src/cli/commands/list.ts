@@ -1,6 +1,7 @@
 import type { ShownJob, ShownJobs, ShownPage } from '../../admin/operator/shown/shown-to.ts';
 import { findByTypedId } from '../../core/input/search.ts';
 import { keySearchNote } from '../../admin/operator/queries/messages.ts';
+import { hasOtherSubject } from '../../admin/operator/queries/subject-form.ts';
 import { InvalidOptionError, type JobFilter, type JobOrder } from '../../index.ts';
 import { exitCodes } from '../cli-error.ts';
 import { areAllFinished, explainExactNames, filterOptions, jobFilterOf, limitOf } from '../options/job-filter.ts';
@@ -136,7 +137,12 @@ export const find: Command = {
 
 async function foundBy(shown: ShownJobs, text: string): Promise<ShownPage> {
   const withId = await findByTypedId(text, id => shown.find(id));
-  return withId.length > 0 ? { jobs: withId, next: null, searchedTo: null } : shown.list(null, { text });
+  if (withId.length > 0) {
+    return { jobs: withId, next: null, searchedTo: null };
+  }
+
+  const page = await shown.list(null, { text });
+  return { ...page, jobs: page.jobs.filter(job => !hasOtherSubject(job, text)) };
 }
 
 /** Null if no job has the text as its subject, with or without the spaces around it. */

@@ -26,7 +26,7 @@ export const filterOptions: Options = {
   before: { value: 'TIME', summary: 'Only jobs created (for finished states: finished) before this time, such as 7d.' },
   subject: { value: 'SUBJECT', summary: 'Filters by subject, such as order:42.' },
   metadata: { value: 'KEY=VALUE', isList: true, summary: 'Filters by a metadata entry.' },
-  text: { value: 'TEXT', summary: 'Searches IDs, metadata, errors and payloads.' },
+  text: { value: 'TEXT', summary: 'Searches for a substring of IDs, metadata, errors and payloads.' },
   'batch-of': { value: 'ID', summary: "Only the members of this job's batches." },
   limit: { value: 'N', summary: 'The maximum number of jobs.' },
 };

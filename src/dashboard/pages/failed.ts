@@ -1,7 +1,6 @@
 import type { ShownGroup } from '../../admin/operator/shown/shown-to.ts';
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { periodStart, periods, scopeFields, scopeIn, subjectFilter, timeIn } from '../queries/job-list.ts';
-import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { linkTo, linkWith } from '../links.ts';
 import { bulkLabels, type BulkName } from '../components/job/bulk-buttons.ts';
 import { empty, table } from '../components/elements.ts';
@@ -11,7 +10,6 @@ import { chip } from '../components/job/job-filter.ts';
 import { reasonText } from '../components/job/job-summary.ts';
 import { scopeTabs } from '../components/tabs.ts';
 import { age, time } from '../components/time.ts';
-import { findJobs } from '../search/find-jobs.ts';
 import type { Context, Page } from './page.ts';
 
 const pageSize = 100;
@@ -27,11 +25,14 @@ export const failedPage: Page = {
     const finishedFrom = periodStart(within ?? undefined, context.now);
     const finishedBefore = timeIn(context, 'before');
     const skip = Math.max(0, Number.parseInt(context.query.get('skip') ?? '') || 0);
-    const { groups, searchedTo } = await groupsOf(context, scope, skip, {
+    const filter = {
+      states: ['failed', 'interrupted'],
       ...subjectFilter(context.query),
       ...(finishedFrom && { finishedFrom }),
       ...(finishedBefore && { finishedBefore }),
-    });
+    } as const;
+    const options = { now: context.now, displayed: [skip, skip + pageSize] } as const;
+    const { groups, searchedTo } = await context.shown.groups(scope, filter, options);
     const shown = groups.slice(skip, skip + pageSize);
     const smaller = groups.length - skip - pageSize;
     const isPartial = searchedTo !== null || finishedBefore !== undefined;
@@ -53,30 +54,6 @@ export const failedPage: Page = {
     };
   },
 };
-
-/** A subject's jobs are looked up first, because a count that included masked subjects would confirm a guess. */
-async function groupsOf(
-  context: Context,
-  scope: string | null,
-  skip: number,
-  filter: Pick<ListFilter, 'subject' | 'finishedFrom' | 'finishedBefore'>,
-) {
-  const dead = { ...filter, states: ['failed', 'interrupted'] } as const;
-  const options = { now: context.now, displayed: [skip, skip + pageSize] } as const;
-  if (filter.subject === undefined) {
-    return context.shown.groups(scope, dead, options);
-  }
-
-  const { jobs, next } = await findJobs(context, {
-    scope,
-    filter: dead,
-    order: 'ended',
-    cursor: null,
-    isSelection: true,
-  });
-  const found = await context.shown.groups(scope, { ...dead, ids: jobs.map(({ id }) => id) }, options);
-  return { ...found, searchedTo: found.searchedTo ?? (next === null ? null : (jobs.at(-1)?.finishedAt ?? null)) };
-}
 
 function pager({ query }: Context, found: number, searchedTo: Date | null, before: Date | undefined): Html {
   // The search runs from newer to older finish times, and stopped partway through the millisecond `searchedTo`, so the

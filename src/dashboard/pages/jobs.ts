@@ -141,7 +141,7 @@ async function pageOf(context: Context, { scope, filter, view }: JobList): Promi
   return page.hasTimedOut && page.jobs.length === 0 ? null : page;
 }
 
-/** No index narrows these filters by state, and a count by text or subject would reveal redacted values. */
+/** No index narrows these filters by state, and a count by text would reveal redacted values. */
 const uncountedFields: readonly ListField[] = [
   'reason',
   'recurring',
@@ -265,7 +265,7 @@ function emptyState({ query, access }: Context, { searchedTo, next }: FoundPage)
   if (query.get('subject')?.trim()) {
     return empty({
       title: 'No matching jobs',
-      text: 'A subject must match exactly. Jobs whose subject is masked aren’t listed.',
+      text: 'A subject must match exactly.',
     });
   }
   if ([...query.keys()].some(field => field !== 'page' && field !== 'view') || query.get('view') !== null) {

@@ -4,7 +4,7 @@ import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { nullIfTooSlow } from '../../admin/operator/queries/too-slow.ts';
 import type { ShownJob, ShownPage } from '../../admin/operator/shown/shown-to.ts';
 import type { Excerpt } from './excerpts.ts';
-import { literalLookup, lookupsFor, namesOtherSubject, type Lookup } from './lookups.ts';
+import { literalLookup, lookupsFor, type Lookup } from './lookups.ts';
 
 interface Search {
   /** Null: all scopes. */
@@ -88,12 +88,9 @@ async function readLookup(
   { lookup, position, earlier, listed }: LookupRead,
 ): Promise<{ jobs: FoundJob[]; position: string; searchedTo?: Date }> {
   const { order, isSelection } = search;
-  const { subject } = lookup.filter;
-  const { text } = search.filter;
   const limit = isSelection ? maxSelection / maxReads : pageSize;
   const jobs: FoundJob[] = [];
   let duplicates = 0;
-  let maskedSubjects = 0;
   // Reading on after masked matches keeps them from showing as a short page with a link to the next.
   const hasRoom = () =>
     isSelection ? listed.length + jobs.length + limit <= maxSelection : jobs.length + duplicates < limit;
@@ -105,12 +102,9 @@ async function readLookup(
     for (const candidate of page.candidates) {
       const { job } = candidate;
       const isListed = listed.some(({ scope, id }) => id === job.id && scope === job.scope);
-      // A job whose payload is too large for a list shows no subject.
-      if (subject !== undefined && (job.subject ?? subject) !== subject) {
-        maskedSubjects++;
-      } else if (isListed || earlier.some(other => other.match(candidate))) {
+      if (isListed || earlier.some(other => other.match(candidate))) {
         duplicates++;
-      } else if (text === undefined || !namesOtherSubject(text, candidate)) {
+      } else {
         const match = lookup.match(candidate);
         if (match !== false) jobs.push({ ...job, excerpt: match === true ? undefined : match });
       }
@@ -122,8 +116,7 @@ async function readLookup(
     }
   }
 
-  // A subject that so many jobs mask is a secret, which a link to the next page would confirm.
-  return { jobs, position: maskedSubjects === maxReads * limit ? ended : position };
+  return { jobs, position };
 }
 
 async function candidatesOf({ shown }: Context, { scope, filter }: Search, lookup: Lookup, options: PageOptions) {

@@ -1,6 +1,7 @@
 import { textMatcher } from '../../core/input/search.ts';
 import { jsonContains, type JsonCondition } from '../../core/internal-api/keys.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
+import { hasOtherSubject, hasSubjectForm } from '../../admin/operator/queries/subject-form.ts';
 import { valuesIn } from '../../admin/operator/redaction/json-text.ts';
 import type { Candidate, Reader } from '../../admin/operator/shown/shown-to.ts';
 import { excerptFinder, wholeExcerpt, type Excerpt } from './excerpts.ts';
@@ -9,7 +10,8 @@ import { searchTermsOf, type FieldTerm } from './search-terms.ts';
 
 /**
  * One meaning of a search text. The database finds candidates by their stored values, and `match()` keeps those that
- * display the match. Otherwise a user could guess a secret character by character.
+ * display the match. Otherwise a user could guess a secret character by character. A whole subject or metadata value
+ * also matches if it is masked, or a bulk action would miss some jobs of an order or a tenant.
  */
 export interface Lookup {
   readonly filter: ListFilter & JsonCondition;
@@ -45,19 +47,16 @@ function nameLookup(filter: ListFilter, name: string): Lookup {
 function subjectLookup(filter: ListFilter, subject: string): Lookup {
   return {
     filter: { ...filter, subject },
-    match: ({ job }) => job.subject === subject && wholeExcerpt('Subject', subject),
+    match: ({ job, stored }) => stored?.hasSubject(subject) === true && wholeExcerpt('Subject', job.subject!),
   };
 }
 
-function fieldLookup(filter: ListFilter, { keys, values }: FieldTerm): Lookup {
-  const isKey = (key: string) =>
-    keys.some(each =>
-      each.startsWith('"') ? isSame(unquoted(each), key) : key.toLowerCase().includes(each.toLowerCase()),
-    );
+function fieldLookup(filter: ListFilter, { keys, values, subject }: FieldTerm): Lookup {
+  const isKey = (key: string) => keys?.some(each => isSame(unquoted(each), key)) ?? true;
   const isValue = (json: string) => values.some(each => isSame(each, json));
-  const groups = storedSpellings({ keys, values });
+  const spellings = storedSpellings({ keys, values });
 
-  return jsonLookup({ ...filter, text: commonWord(values) ?? ':' }, groups, ({ job, payload }) => {
+  const shown = jsonLookup({ ...filter, text: commonWord(values) ?? ':' }, spellings, ({ job, payload }) => {
     for (const [key, value] of Object.entries(job.metadata)) {
       if (isKey(key) && isValue(JSON.stringify(value))) {
         return wholeExcerpt('Metadata', metadataLabel(key, value));
@@ -70,20 +69,29 @@ function fieldLookup(filter: ListFilter, { keys, values }: FieldTerm): Lookup {
     }
     return false;
   });
+  const matchStored = ({ job, stored }: Candidate) => {
+    const entry = Object.entries(job.metadata).find(
+      ([key]) => isKey(key) && values.some(value => stored?.hasMetadata(key, unquoted(value))),
+    );
+    return entry !== undefined && wholeExcerpt('Metadata', metadataLabel(...entry));
+  };
+
+  return {
+    filter: shown.filter,
+    match: candidate =>
+      (subject === undefined || !hasOtherSubject(candidate.job, subject)) &&
+      (shown.match(candidate) || matchStored(candidate)),
+  };
 }
 
-/** The strings that stored JSON contains if it has the field: one of each group. */
-function storedSpellings({ keys, values }: FieldTerm): ReadonlyArray<readonly string[]> {
+/** Stored JSON that has the field contains one of these strings. */
+function storedSpellings({ keys, values }: FieldTerm): string[] {
   // The character after a number tells 42 from 420. In JSON that was stored with spaces, only `match()` does.
   const endings = values.flatMap(value =>
     value.startsWith('"') ? [`:${value}`, `: ${value}`] : [`:${value},`, `:${value}}`, `: ${value}`],
   );
-  if (keys[0] === '') {
-    return [endings];
-  }
 
-  const isWholeKey = keys[0]!.startsWith('"');
-  return isWholeKey ? [keys.flatMap(key => endings.map(ending => key + ending))] : [keys, endings];
+  return keys?.flatMap(key => endings.map(ending => key + ending)) ?? endings;
 }
 
 function isSame(a: string, b: string): boolean {
@@ -93,7 +101,7 @@ function isSame(a: string, b: string): boolean {
 function fragmentLookup(filter: ListFilter, fragments: readonly string[]): Lookup {
   const finders = fragments.map(excerptFinder);
 
-  return jsonLookup({ ...filter, text: commonWord(fragments) ?? fragments[0]![0]! }, [fragments], ({ payload }) => {
+  return jsonLookup({ ...filter, text: commonWord(fragments) ?? fragments[0]![0]! }, fragments, ({ payload }) => {
     return finders.map(find => find([['Payload', payload]])).find(Boolean) ?? false;
   });
 }
@@ -107,17 +115,17 @@ function commonWord(spellings: readonly string[]): string | undefined {
 /** Repeats the database's condition, because later lookups leave out each job that this one matches. */
 function jsonLookup(
   filter: ListFilter,
-  groups: ReadonlyArray<readonly string[]>,
+  spellings: readonly string[],
   find: (candidate: Candidate) => Excerpt | false,
 ): Lookup {
-  const matchers = groups.map(group => group.map(textMatcher));
+  const matchers = spellings.map(textMatcher);
   const meetsCondition = ({ job, payload }: Candidate) => {
     const texts = [JSON.stringify(job.metadata), payload];
-    return matchers.every(group => group.some(matches => texts.some(matches)));
+    return matchers.some(matches => texts.some(matches));
   };
 
   return {
-    filter: { ...filter, [jsonContains]: groups },
+    filter: { ...filter, [jsonContains]: [spellings] },
     match: candidate => meetsCondition(candidate) && find(candidate),
   };
 }
@@ -129,7 +137,7 @@ export function literalLookup(filter: ListFilter): Lookup {
     return { filter, match: () => true };
   }
 
-  const hasText = subjectForm.test(text) ? wholeWordMatcher(text) : textMatcher(text);
+  const hasText = hasSubjectForm(text) ? wholeWordMatcher(text) : textMatcher(text);
   const findExcerpt = excerptFinder(text);
   const escaped = JSON.stringify(text).slice(1, -1);
   const findEscaped = excerptFinder(escaped);
@@ -138,6 +146,9 @@ export function literalLookup(filter: ListFilter): Lookup {
     filter,
     match: ({ job, payload }) => {
       const { id, state, metadata } = job;
+      if (hasOtherSubject(job, text)) {
+        return false;
+      }
       if (hasText(id)) {
         return findExcerpt([['ID', id]]) ?? true;
       }
@@ -159,17 +170,9 @@ export function literalLookup(filter: ListFilter): Lookup {
   };
 }
 
-/** `cust:42`, but no URL. */
-const subjectForm = /^\p{L}[\p{L}\d_.-]*:[^\s/"]+$/u;
-
 /** Finds `cust:42` in `"cust:42"` and `cust:42:mail`, but not in `cust:420` or `subcust:42`. */
 function wholeWordMatcher(text: string): (shown: string) => boolean {
   // JSON writes a line break before the word as `\\n`.
   const pattern = new RegExp(`(?<!(?<!\\\\)[\\p{L}\\d])${RegExp.escape(text)}(?![\\p{L}\\d])`, 'iu');
   return shown => pattern.test(shown);
-}
-
-/** Whether the text is only the start of the job's subject, and so names another customer or order: `cust:42-1`. */
-export function namesOtherSubject(text: string, { job: { subject = '' } }: Candidate): boolean {
-  return /\d|:./.test(text) && subject.length > text.length && subject.startsWith(text);
 }

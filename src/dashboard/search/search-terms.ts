@@ -3,10 +3,12 @@ import { unquoted } from './quoting.ts';
 
 /** A field of a payload or of metadata, with its whole value. */
 export interface FieldTerm {
-  /** The ways in which JSON may spell the key, with quotes. Without quotes, a part of the key. */
-  readonly keys: readonly string[];
+  /** The ways in which JSON may spell the key, with quotes. Absent for any key. */
+  readonly keys?: readonly string[];
   /** The ways in which JSON may spell the value, such as `42` and `"42"`. */
   readonly values: readonly string[];
+  /** The subject that the text also stands for. */
+  readonly subject?: string;
 }
 
 /** What a search text can mean, besides itself. Pages display JSON and metadata differently from how they are stored. */
@@ -37,8 +39,13 @@ export function searchTermsOf(text: string): SearchTerms {
 
   return {
     subjects: subjects.filter(subject => /^[^\0\p{Cs}]+$/u.test(subject) && subject.length <= maxSubjectLength),
-    ...(noun === undefined ? jsonTermsOf(text) : { field: { keys: [noun], values: valuesOf(id!) } }),
+    ...(noun === undefined ? jsonTermsOf(text) : { field: idFieldOf(noun, id!) }),
   };
+}
+
+/** Only these keys hold an order's id: `orderTotal` and `sortOrder` don't. */
+function idFieldOf(noun: string, id: string): FieldTerm {
+  return { keys: [`"${noun}"`, `"${noun}Id"`, `"${noun}_id"`], values: valuesOf(id), subject: `${noun}:${id}` };
 }
 
 /** `customer 42`, `Order #77`, `user ada@example.org` and `customerId: 42`. */
@@ -58,7 +65,7 @@ function jsonTermsOf(text: string): Omit<SearchTerms, 'subjects'> {
     return { field: { keys: stringsOf(key), values: valuesOf(value!) } };
   }
   if (/^#?\d+$/.test(text)) {
-    return { field: { keys: [''], values: valuesOf(text.replace('#', '')) } };
+    return { field: { values: valuesOf(text.replace('#', '')) } };
   }
 
   const fragments = /^["“”„[{]/.test(text)

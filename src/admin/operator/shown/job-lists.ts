@@ -49,6 +49,11 @@ export async function jobPage(
 export interface Candidate {
   readonly job: ShownJob;
   readonly payload: string;
+  /** Compares whole stored values, which may be masked in `job`. Absent for a restricted reader. */
+  readonly stored?: {
+    hasSubject(subject: string): boolean;
+    hasMetadata(key: string, value: string): boolean;
+  };
 }
 
 export interface CandidatePage extends Omit<JobPage, 'jobs'> {
@@ -68,7 +73,7 @@ export async function candidatePage(
   }
 
   const together = await nullIfTooSlow(source.for(scope).admin.detailsOfAll(jobs));
-  const candidates = [];
+  const candidates: Candidate[] = [];
   for (const row of jobs) {
     // Masking is synchronous, and so is SQLite: yield to the event loop.
     await setImmediate();
@@ -78,7 +83,11 @@ export async function candidatePage(
     if (stored === null) continue;
 
     const how = await readMask(source, stored);
-    candidates.push({ job: shownJob(row, how), payload: how.repairedPayload ?? how.payload });
+    candidates.push({
+      job: shownJob(row, how),
+      payload: how.repairedPayload ?? how.payload,
+      stored: { hasSubject: text => row.subject === text, hasMetadata: (key, value) => row.metadata[key] === value },
+    });
   }
 
   return { candidates, next, searchedTo };
