@@ -34,6 +34,8 @@ describe('a step with and without suffixes', () => {
   });
 
   test.each([
+    [['1'], [], 'Nothing was changed'],
+    [['1', '2'], [], 'Nothing was changed'],
     [['3'], ['charge:feb'], 'requeued'],
     [['1', '2', '3'], ['charge', 'charge:jan', 'charge:feb'], 'requeued'],
   ])('selected as %j runs %j again', async (redo, expected, notice) => {

@@ -46,6 +46,9 @@ export const retry = jobAction('retry', {
     ...requeueNotices,
     no_starts_left: warningNotice('The job has no attempts left. Retry it with new attempts.'),
     redo_needs_attempts: warningNotice('Steps can be redone only with new attempts. Nothing was changed.'),
+    redo_widens: warningNotice(
+      'Nothing was changed, because a step without a suffix can be redone only with all steps of its name that have one. Select those too, if they should run again.',
+    ),
     compensated: compensatedNotice,
   },
   requeues: true,

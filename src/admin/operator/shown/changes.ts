@@ -1,3 +1,4 @@
+import { isRedone } from '../../../core/job/steps.ts';
 import {
   InvalidOptionError,
   type Admin,
@@ -93,6 +94,10 @@ function changesOfHidden(reader: Reader, jobs: Control) {
       if (!chosen.every(step => step?.isStored)) return 'no_step';
 
       const redo = chosen.map(step => step!.name);
+      // `resurrect()` widens a name to its suffixes, which would repeat the effects of steps that nobody has selected.
+      if (steps.some(step => step.isStored && !chosen.includes(step) && isRedone(step.name, redo)))
+        return 'redo_widens';
+
       return jobs
         .resurrect(id, { ...options, redo })
         .catch(asCompensated)

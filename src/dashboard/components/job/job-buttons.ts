@@ -83,7 +83,7 @@ function redoFields({ all, shown }: StepList): Html {
     <legend>Steps to redo</legend>
     <p class="quiet">
       A selected step runs again, and repeats its effects. The others keep their values.
-      ${all.some(({ name }) => name.includes(':')) && 'A name without a suffix selects its suffixed steps too.'}
+      ${all.some(({ name }) => name.includes(':')) && 'A step without a suffix can be redone only with its suffixed steps.'}
       ${shown.length < all.filter(({ isStored }) => isStored).length && 'Only the steps on this page are listed.'}
     </p>
     <div>${shown.map(({ number, name }) => checkbox('redo', String(number), untrustedText(name)))}</div>
