@@ -9,9 +9,15 @@ export async function fits(page, name) {
   assert.ok(needed <= there, `${name} scrolls sideways: ${needed} of ${there}`);
 }
 
+/** Waits until the buttons of a page that an action has opened accept clicks. */
+export function settled(page) {
+  return page.locator('main').evaluate(main => Promise.all(main.getAnimations().map(({ finished }) => finished)));
+}
+
 /** Checks all of axe's rules, or the named ones. */
 export async function accessibilityProblems(page, rules) {
   if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(axe);
+  await settled(page);
 
   // Describing the nodes that pass takes longer than checking them.
   return page.evaluate(async runOnly => {

@@ -132,6 +132,17 @@ for (const [name, answer] of Object.entries(errors)) {
   );
 }
 
+live('a request without an answer is given up after 30 seconds, and repeated', async ({ page }) => {
+  await page.route(/opened=/, () => {}, { times: 1 });
+  await Promise.all([page.waitForRequest(/opened=/), page.clock.runFor(5000)]);
+
+  await page.clock.runFor(30_000);
+
+  await page.getByText('Connection lost, retrying').waitFor();
+  await looksIn(page, 10_000);
+  assert.equal(await pollingText(page), '');
+});
+
 live(
   'who is signed out is told so, and asks no more',
   async ({ page }) => {

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
-import { note, openEmptySite, start } from './empty-site.ts';
+import { fail, note, openEmptySite, start } from './empty-site.ts';
+import { settled } from './layout.mjs';
 import { looksIn, stopClock } from './looks.mjs';
 import { add, approveTwice, runWorkflows } from './rows.mjs';
 import { options, visit } from './visit.mjs';
@@ -120,7 +121,7 @@ still('the link to new jobs moves no row', async ({ site, page, open, refresh })
   assert.match(await page.locator('.news a:visible').textContent(), /new jobs? · Refresh/);
 });
 
-still('an outdated notice leaves its space while a button is pointed at', async ({ site, page, open, refresh }) => {
+still('an outdated notice leaves without moving a button', async ({ site, page, open, refresh }) => {
   await add.failedJob(site, 'a');
   await open('page=job&scope=&id=a');
   await page.locator('summary', { hasText: 'Retry' }).click();
@@ -202,21 +203,130 @@ still('Back ticks no other row', async ({ site, page, open }) => {
 still('the next page ignores a click at the same place for a second', async ({ site, page, open }) => {
   await add.queue(site, 'a');
   await open('page=queues');
-  await buttonOf(page, 'a', 'Pause').click();
-  await page.locator('main > .notice').waitFor();
-  // The notice has moved the rows once. From now on, Resume and Pause share their place.
-  const place = await centerOf(buttonOf(page, 'a', 'Resume'));
+  const place = await centerOf(buttonOf(page, 'a', 'Pause'));
   await page.mouse.click(...place);
-  await buttonOf(page, 'a', 'Pause').waitFor();
+  await page.locator('main > .notice').waitFor();
+  await settled(page);
   await page.evaluate(() => addEventListener('submit', () => (window.isSubmitted = true)));
 
   await page.mouse.click(...place);
   assert.equal(await page.evaluate(() => window.isSubmitted), undefined);
-  assert.deepEqual(await pausedQueues(site), []);
+  assert.deepEqual(await pausedQueues(site), ['a']);
 
   await page.clock.runFor(1000);
   await page.mouse.click(...place);
-  await buttonOf(page, 'a', 'Resume').waitFor();
+  await buttonOf(page, 'a', 'Pause').waitFor();
+});
+
+still('the result of an action dims its buttons and ignores the pointer at first', async ({ site, page, open }) => {
+  for (const id of 'dcba') await add.refusedMessage(site, id);
+  await open('page=messages&view=stopped');
+  const animations = await page.context().newCDPSession(page);
+  await animations.send('Animation.enable');
+  await animations.send('Animation.setPlaybackRate', { playbackRate: 0 });
+  const place = await centerOf(buttonOf(page, 'b', 'Resend'));
+  await buttonOf(page, 'a', 'Resend').click();
+  await page.locator('main > .notice').waitFor();
+  await page.evaluate(() => addEventListener('submit', () => (window.isSubmitted = true)));
+  assert.deepEqual(await centerOf(buttonOf(page, 'c', 'Resend')), place);
+
+  await page.mouse.click(...place);
+
+  assert.equal(await page.evaluate(() => window.isSubmitted), undefined);
+  assert.equal(await buttonOf(page, 'c', 'Resend').evaluate(button => getComputedStyle(button).opacity), '0.4');
+  await animations.send('Animation.setPlaybackRate', { playbackRate: 1 });
+  await page.clock.runFor(1000);
+  await buttonOf(page, 'b', 'Resend').click();
+  await page.getByText('Message b:').waitFor();
+});
+
+for (const width of [1280, 360]) {
+  still(
+    `the result of an action keeps a scrolled list in place, and every button within reach, at ${width} px`,
+    async ({ site, page, open, refresh }) => {
+      for (const queue of 'bcdefghijklmnopq') await add.queue(site, queue);
+      await open('page=queues');
+      await buttonOf(page, 'm', 'Pause').evaluate(button => button.scrollIntoView({ block: 'center' }));
+      const [, top] = await centerOf(buttonOf(page, 'l', 'Pause'));
+
+      await buttonOf(page, 'm', 'Pause').click();
+
+      await page.locator('main > .notice').waitFor();
+      await page.waitForLoadState();
+      assert.equal((await centerOf(buttonOf(page, 'l', 'Pause')))[1], top);
+      await add.queue(site, 'a');
+      await refresh();
+      await page.evaluate(() => scrollTo(0, document.body.scrollHeight));
+      const notice = await page.locator('main > .notice').boundingBox();
+      assert.equal(Math.round(notice.y + notice.height), 600);
+      for (const control of [buttonOf(page, 'q', 'Pause'), page.getByRole('link', { name: 'Page changed' })]) {
+        const { y, height } = await control.boundingBox();
+        assert.ok(y + height <= notice.y);
+      }
+    },
+    { viewport: { width, height: 600 } },
+  );
+}
+
+const groupedLists = {
+  'page=failed': add.failedJob,
+  'page=messages&view=groups': add.deadLetter,
+};
+for (const [query, addFailure] of Object.entries(groupedLists)) {
+  still(`a group counts its new failures under the pointer: ${query}`, async ({ site, page, open, refresh }) => {
+    await addFailure(site, 'a');
+    await open(query);
+    await page.locator('td .button').first().hover();
+    await addFailure(site, 'b');
+
+    await refresh();
+
+    assert.equal(await page.locator('td.number').textContent(), '2');
+    assert.ok(!(await isOutdated(page)));
+  });
+}
+
+still('a group that overtakes another keeps its place', async ({ site, page, open, refresh }) => {
+  const timeOut = id => fail(site.jobs, note.create({}, { id }), 'Error: timed out');
+  await timeOut('a');
+  for (const id of 'bc') await add.failedJob(site, id);
+  await open('page=failed');
+  for (const id of 'de') await timeOut(id);
+
+  await refresh();
+
+  assert.deepEqual(await page.locator('td.number').allTextContents(), ['2', '3']);
+  assert.ok(await isOutdated(page));
+});
+
+still('the counts of the other rows go on while a new row waits', async ({ site, page, open, refresh }) => {
+  for (const queue of 'bc') await add.queue(site, queue);
+  await open('page=queues');
+  await add.queue(site, 'a');
+  await site.jobs.submit(note.create({}, { id: 'second', queue: 'c' }));
+
+  await refresh();
+
+  assert.deepEqual(await page.locator('[data-label="Due now"]').allTextContents(), ['1', '2']);
+  assert.ok(await isOutdated(page));
+});
+
+still('after Back, a link to the same page makes its forms new requests', async ({ site, page, open }) => {
+  const pause = async () => {
+    await page.clock.runFor(1000);
+    await buttonOf(page, 'a', 'Pause').click();
+    await page.locator('main > .notice').waitFor();
+  };
+  await add.queue(site, 'a');
+  await open('page=queues');
+  await pause();
+  await site.jobs.queues.resume('a');
+  await page.goBack();
+
+  await Promise.all([page.waitForEvent('load'), page.getByRole('link', { name: 'Refresh', exact: true }).click()]);
+  await pause();
+
+  assert.deepEqual(await pausedQueues(site), ['a']);
 });
 
 still(
@@ -241,7 +351,7 @@ still(
 function still(title, use, context) {
   test(title, options, async t => {
     const formFields = Object.defineProperty({}, 'csrf', { get: () => randomUUID(), enumerable: true });
-    const site = await openEmptySite(t, { formFields });
+    const site = await openEmptySite(t, { formFields, mayReadMessages: true });
 
     const inPage = async (page, open) => {
       const refresh = async () => {

@@ -2,6 +2,7 @@
 (() => {
   const root = document.documentElement;
   const find = (selector, within = document) => [...within.querySelectorAll(selector)];
+  const resultNotice = () => find('main > .notice:first-child')[0];
   const choices = {
     theme: { label: 'Theme', auto: 'System', light: 'Light', dark: 'Dark' },
     times: { label: 'Time zone', local: 'Local', utc: 'UTC' },
@@ -46,6 +47,7 @@
   const hasFailed = 'failed' in root.dataset;
   const idleTimeoutMs = 30 * 60_000;
   const maxBackoffMs = 60_000;
+  const pollTimeoutMs = 30_000;
   let lastActivityAt = Date.now();
   let failures = 0;
   let lastAnnouncedAt = 0;
@@ -71,19 +73,35 @@
     const headline = name => shown.get(name)?.querySelector('.state, .button')?.textContent;
     const [state, news] = ['state', 'news'].map(headline);
 
-    const pairs = [...shown].map(([name, region]) => [region, latest.get(name)]).filter(([, next]) => next);
+    const pairs = pairsOf(shown, latest);
     const free = pairs.filter(([region]) => !isInUse(region));
-    const refused = tryReplacing(free) ? [] : free.filter(pair => !tryReplacing([pair]));
+    const refused = replaceWhereSafe(free);
     const held = [...pairs.filter(pair => !free.includes(pair)), ...refused];
     // The rows of the job list are regions, so those that came or went have no counterpart.
     const hasOtherRows = pairs.length < Math.max(shown.size, latest.size);
     showRefreshLink(hasOtherRows || held.some(([region, next]) => gistOf(region) !== gistOf(next)));
+    // A table that can't take its new rows still updates those that it has.
+    for (const [region, next] of refused) replaceWhereSafe(pairsOf(rowsIn(region), rowsIn(next)));
 
     if (headline('news') && headline('news') !== news) announce(headline('news'));
     if (headline('state') !== state) {
       announce(headline('state'));
-      removeOutdatedNotice();
+      resultNotice()?.toggleAttribute('hidden', true);
     }
+  }
+
+  function pairsOf(shown, latest) {
+    return [...shown].map(([key, element]) => [element, latest.get(key)]).filter(([, next]) => next);
+  }
+
+  function rowsIn(region) {
+    const keyOf = link => link.closest('table').tHead.textContent + targetOf(link);
+    return new Map(find('td.main a', region).map(link => [keyOf(link), link.closest('tr')]));
+  }
+
+  /** Returns the pairs that it has left as they were. */
+  function replaceWhereSafe(pairs) {
+    return tryReplacing(pairs) ? [] : pairs.filter(pair => !tryReplacing([pair]));
   }
 
   /** Exchanges the content of each pair, so that a second exchange restores the page. */
@@ -102,11 +120,6 @@
       addCopyButtons();
       showSelection();
     });
-  }
-
-  function removeOutdatedNotice() {
-    const notice = find('main > .notice')[0];
-    if (notice && !tryChange(() => notice.toggleAttribute('hidden'))) notice.style.visibility = 'hidden';
   }
 
   /**
@@ -167,7 +180,12 @@
 
   /** What a control does, and to which item. The request id and the fields after it differ in each rendering. */
   function targetOf(control) {
-    if (control.matches('a, input')) return control.getAttribute('href') ?? control.value;
+    if (control.matches('input')) return control.value;
+    if (control.matches('a')) {
+      // A group's id changes with each new failure, so the heading of its row stands in for it.
+      const heading = control.closest('tr')?.querySelector('.main')?.textContent;
+      return control.getAttribute('href').replace(/\bgroup=[^&]*/, id => heading ?? id);
+    }
 
     const owner = control.form ?? control.parentElement;
     const fields = find('[type=hidden]:has(~ [name=request])', owner);
@@ -218,7 +236,10 @@
     const url = new URL(location.href);
     url.searchParams.set('opened', openedAt);
     try {
-      const response = await fetch(url, { headers: { accept: 'text/html' } });
+      const response = await fetch(url, {
+        headers: { accept: 'text/html' },
+        signal: AbortSignal.timeout(pollTimeoutMs),
+      });
       if (response.redirected || response.status === 401 || response.status === 403) {
         return showPollingStatus('You are signed out. Reload the page.');
       }
@@ -317,15 +338,17 @@
     // The server may have chosen the view, and must not choose another one for an auto-refresh.
     const view = find('[data-view]')[0]?.dataset.view;
     if (view) url.searchParams.set('view', view);
-    history.replaceState(navigationType === 'reload' ? null : history.state, '', url);
+    // The state also survives a reload and a link to the same URL, after which a form is a new request.
+    history.replaceState(navigationType === 'back_forward' ? history.state : null, '', url);
     addRefreshLink();
+    if (resultNotice() && openingClick?.title === document.title) scrollTo(0, openingClick.scrollY);
   });
 
   // Repeated requests
 
   const navigationType = performance.getEntriesByType('navigation')[0]?.type;
 
-  // Back and live updates render new request ids. A history entry keeps the first that it has sent, until a reload.
+  // Back and live updates render new request ids. A history entry keeps the first that it has sent.
   document.addEventListener('formdata', ({ formData }) => {
     if (!formData.has('request')) return;
     if (history.state?.request) formData.set('request', history.state.request);
@@ -353,11 +376,16 @@
     event => {
       // The keyboard's clicks have no count.
       if (event.detail === 0) return;
-      const click = { x: event.clientX, y: event.clientY, acts: event.target.closest('[method=post] button') !== null };
+      const acts = event.target.closest('[method=post] button') !== null;
+      const click = { x: event.clientX, y: event.clientY, acts, title: document.title, scrollY };
       const isEarly = openingClick !== null && navigationType === 'navigate' && Date.now() - loadedAt < doubleClickMs;
       const isSecond = isEarly && Math.hypot(click.x - openingClick.x, click.y - openingClick.y) < 12;
-      if (isSecond && (click.acts || openingClick.acts)) event.preventDefault();
-      else exchangeLastClick(click);
+      if (isSecond && (acts || openingClick.acts)) {
+        event.preventDefault();
+        event.target.closest('.button')?.animate({ opacity: [0.4, 1] }, 300);
+      } else {
+        exchangeLastClick(click);
+      }
     },
     { capture: true },
   );
