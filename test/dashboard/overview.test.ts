@@ -79,3 +79,15 @@ test('a queue is late when its lag exceeds the limit', async () => {
   expect(await textOfPage(new Visitor(on, { maxLag: '5m' }))).toContain('No problems found');
   expect(await textOfPage(new Visitor(on, { maxLag: '3m' }))).toContain('Queue default is 4 min behind.');
 });
+
+test('a queue shows its running job, whether or not its executor is active', async () => {
+  const job = aSubmission({ id: 'slow', queue: 'reports' });
+  await on.jobs.submit(job);
+  await on.store.register({ id: 'busy', name: 'busy', host: 'h', leaseUntil: null, metadata: {} });
+  await on.store.tryStart(job, 'busy');
+  expect(await textOfPage()).toMatch(/Queues .* reports /);
+
+  await on.orm.em.fork().execute('delete from durable_executor');
+  on.clock.advance(60_000);
+  expect(await textOfPage()).toMatch(/running without an active executor.* reports /);
+});
