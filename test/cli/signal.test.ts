@@ -75,6 +75,7 @@ test.each([
   ['is read as Infinity', ['-'], [Buffer.from('[1e400]')]],
   ['U+FFFD', ['"Zo\ufffd"'], undefined],
   ['The key "a" is repeated', ['{"a":1,"a":2}'], undefined],
+  ['placeholder', ['-'], [Buffer.from('"‹hidden /pwd›"')]],
   ['The value is empty', [''], undefined],
   ['"nix.json": file not found', ['--file', 'nix.json'], undefined],
   ['EISDIR', ['--file', '.'], undefined],

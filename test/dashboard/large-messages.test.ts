@@ -6,6 +6,7 @@ import { shownTo } from '../../src/admin/operator/shown/shown-to.ts';
 import type { DeadLetter } from '../../src/unit-of-work/broker-call.ts';
 import { documentOf } from '../../src/unit-of-work/dead-letter-format.ts';
 import { useDeadLetters } from '../admin/support/dead-letters.ts';
+import { Operator } from '../cli/support/operator.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
 import { everything, textOf, Visitor } from './support/visitor.ts';
@@ -58,6 +59,12 @@ forEachDriver(driver => {
       expect(text).toContain('RangeError ‹hidden: content too large›');
       expect(text).not.toMatch(/swordfish|tok_4711|refused|key order:42|A-0/);
       expect(longestRead()).toBe(250_000);
+    });
+
+    test('the CLI lists its masked error', async () => {
+      const { out } = await new Operator(on).types('find', 'm-1');
+
+      expect(out).toContain('RangeError: ‹hidden› and ‹hidden› were refused');
     });
 
     test('a search does not confirm a guess of a secret', async () => {

@@ -47,16 +47,6 @@ forEachDriver(driver => {
       expect(text).toContain('‹hidden› has expired');
       expect(text).toContain('wrong order');
     });
-
-    test("of a large payload leaves the error's class in a list, where its subject still finds it", async () => {
-      await failed({ password: 'hunter22', file: 'x'.repeat(100_000) }, 'TypeError: login with hunter22 failed');
-
-      const list = await plain.get({ page: 'jobs', subject: 'cust:42' });
-      expect(idsIn(list)).toEqual(['a']);
-      expect(list.text).toContain('TypeError');
-      expect(list.text).not.toContain('login with');
-      expect(textOf((await plain.get(jobPage)).text)).toContain('login with ‹hidden› failed');
-    });
   });
 
   describe('a user without mayReadPayloads', () => {

@@ -4,6 +4,7 @@ import { signalHint } from '../../src/dashboard/components/job/signal-hint.ts';
 import { defineWorkflow } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';
 import { forEachDriver } from '../support/orm.ts';
+import { fieldsIn } from './support/listed.ts';
 import { fulfil, owner, runOwner } from './support/stepped-jobs.ts';
 import { everything, textOf, Visitor } from './support/visitor.ts';
 
@@ -24,6 +25,15 @@ forEachDriver(driver => {
     }
     const { text } = await visitor.get({ page: 'job', ...owner }, { ...everything, maySignal: true });
     expect(text).toContain('JSON of the form true or false');
+  });
+
+  test('a value with a placeholder is not sent', async () => {
+    await runOwner(on.jobs, async job => void (await job.waitForSignal('approved', { timeout: '1d' })));
+    const [page, sender] = [{ page: 'job', ...owner }, { ...everything, maySignal: true }]; // prettier-ignore
+    const { step, since } = fieldsIn(await visitor.get(page, sender));
+    const form = { action: 'signal', step: step!, since: since!, value: '"‹hidden /pwd›"' };
+
+    expect(textOf((await visitor.post(page, form, sender)).text)).toContain('Enter the real value');
   });
 
   test('a sleep is not called a signal', async () => {

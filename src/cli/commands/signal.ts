@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import { stringifyJson } from '../../core/input/parse-json.ts';
 import { nextRound } from '../../core/internal-api/keys.ts';
+import { isMasked } from '../../admin/operator/shown/shown-to.ts';
 import { parseSignalValue } from '../../core/input/parse-signal-value.ts';
 import { SignalRefusedError } from '../../index.ts';
 import { usageError } from '../cli-error.ts';
@@ -112,6 +113,10 @@ async function valueOfFile({ terminal }: Invocation, file: string): Promise<unkn
   if (text.trim() === '') {
     const problem = file === '-' ? 'Nothing was piped to standard input' : `${source} is empty`;
     throw usageError(`${problem}. To send no value, pass \`null\`.`);
+  }
+
+  if (isMasked(text)) {
+    throw usageError(`The value in ${source} contains a ‹hidden› placeholder. Write the real value instead.`);
   }
 
   const parsed = parseSignalValue(text);

@@ -4,7 +4,7 @@ import { signalForm } from '../components/job/job-buttons.ts';
 import { html } from '../html.ts';
 import { linkTo } from '../links.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type View } from '../pages/page.ts';
-import type { ShownDetails, ShownStep } from '../../admin/operator/shown/shown-to.ts';
+import { isMasked, type ShownDetails, type ShownStep } from '../../admin/operator/shown/shown-to.ts';
 import { hasChanged, jobResult, successNotice, warningNotice, type Action } from './action.ts';
 import { changedNotice } from './job.ts';
 
@@ -42,6 +42,9 @@ export const signal: Action = {
     const parsed = parseSignalValue(typed);
     if (!('value' in parsed)) {
       return reject('The value is not JSON. Keys and strings need straight double quotes.');
+    }
+    if (isMasked(typed)) {
+      return reject('The value contains a ‹hidden› placeholder. Enter the real value instead.');
     }
     const { value, loss } = parsed;
     if (loss !== null && form.get('accepted') !== loss) {

@@ -48,11 +48,12 @@ export async function findMessages(
     if (last === undefined || last.head !== head) last = { head, mask: messageMask(reader, head ? [head] : []) };
     return last.mask(text, kind);
   };
+  const length = reader.readsWhole ? Infinity : listedLength;
   const { outgoing, receipts, stoppedBy, searchedTo } = await search(jobs, {
     ...selection,
     ...(selection.by === 'text' && { isRestricted: !reader.mayReadMessages }),
     mask,
-    headLength: reader.mayReadMessages && reader.redact !== 'none' ? listedLength : 0,
+    headLength: reader.mayReadMessages && reader.redact !== 'none' ? length : 0,
   });
 
   return {

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { errorKind } from '../../../core/input/error-kind.ts';
 import type { JobDetails, JobKey } from '../../../index.ts';
@@ -31,7 +32,7 @@ export function isMasked(text: string): boolean {
 
 const hiddenPayload = '"‹hidden payload›"';
 
-/** For a reader without `mayReadPayloads`, and for a job whose payloads aren't known. */
+/** For a reader without `mayReadPayloads`. */
 export const restrictedMask: JobMask = {
   isRestricted: true,
   payload: hiddenPayload,
@@ -41,6 +42,12 @@ export const restrictedMask: JobMask = {
   subject: () => mask,
   stepName: name => name.replace(/(?<=:).*/s, mask),
   value: () => null,
+};
+
+/** For the other readers, if a list hasn't read a job's payloads. */
+export const reducedMask: JobMask = {
+  ...restrictedMask,
+  error: error => `${errorKind(error).text} ‹hidden in this list›`,
 };
 
 /**
@@ -56,7 +63,7 @@ export function maskOf(reader: Reader, job: JobDetails, origin?: JobDetails | nu
   const original = redacted(job.payload, reader.redact, job);
   const repaired = job.repairedPayload === null ? null : redacted(job.repairedPayload, reader.redact, job);
   const inherited = origin?.isRepaired ? redacted(origin.payload, reader.redact, origin) : null;
-  const secrets = [original, repaired, inherited].flatMap(payload => [...(payload?.hidden.values() ?? [])]);
+  const secrets = [original, repaired, inherited].flatMap(payload => payload?.secrets ?? []);
   const text = createRedactor(reader, secrets);
 
   return {
@@ -97,19 +104,19 @@ function textMask(text: (text: string) => string): JobMask {
   return { ...restrictedMask, isRestricted: false, text, error: text, subject: text, stepName };
 }
 
-/** A list reads the payloads of a job only up to this size, which keeps a page of 50 jobs below 5 MB. */
+/** The payloads up to this size are read together, which keeps the statement for 50 jobs below 5 MB. */
 const maxListedBytes = 100_000;
 const jobsPerRead = 100;
 
 /**
- * Reads the payloads of a page's jobs in one statement. A job whose payloads are too large gets the restricted mask.
+ * Reads the payloads of a page's jobs in one statement. Larger ones follow singly, within `source.bytesLeft`.
  *
  * @param ifDeleted the mask of a job that doesn't exist
  */
 export async function masksOf(
   source: Source,
   keys: readonly JobKey[],
-  ifDeleted = restrictedMask,
+  ifDeleted = reducedMask,
 ): Promise<(key: JobKey) => JobMask> {
   const { reader } = source;
   if (!reader.mayReadPayloads || reader.redact === 'none') {
@@ -120,16 +127,39 @@ export async function masksOf(
   const jobs = await listedPayloads(source, keys);
   const origins = jobs && (await listedPayloads(source, [...jobs.values()].flatMap(originOf)));
   if (jobs === null || origins === null) {
-    return () => restrictedMask;
+    return () => reducedMask;
   }
 
   const masks = new Map<string, JobMask>();
-  for (const [name, job] of jobs) {
-    const [origin] = originOf(job).map(key => origins.get(nameOf(key)));
-    masks.set(name, job.payload === '' || origin?.payload === '' ? restrictedMask : maskOf(reader, job, origin));
+  for (const [name, listed] of jobs) {
+    const [listedOrigin] = originOf(listed).map(key => origins.get(nameOf(key)));
+    const job = await withPayloads(source, listed);
+    const origin = job && listedOrigin && (await withPayloads(source, listedOrigin));
+    masks.set(name, job === null || origin === null ? reducedMask : rowMask(maskOf(reader, job, origin), job));
   }
 
   return key => masks.get(nameOf(key)) ?? ifDeleted;
+}
+
+/** Null if they exceed what is left to read, or after a timeout. */
+async function withPayloads(source: Source, listed: JobDetails): Promise<JobDetails | null> {
+  if (listed.payload !== '') return listed;
+  if (source.bytesLeft <= maxListedBytes) return null;
+
+  // Masking is synchronous, and so is SQLite: yield to the event loop.
+  await setImmediate();
+  const maxBytes = Number.isFinite(source.bytesLeft) ? source.bytesLeft : undefined;
+  const [job] = (await nullIfTooSlow(source.unfiltered().admin.detailsOfAll([listed], maxBytes))) ?? [];
+  // A read in vain counts too, which bounds the number of statements.
+  source.bytesLeft -= job?.payload ? job.payload.length + (job.repairedPayload?.length ?? 0) : 10 * maxListedBytes;
+
+  return job?.payload ? job : null;
+}
+
+/** Keeps no reference to the payloads, so that a list holds one large job in memory at a time. */
+function rowMask(how: JobMask, job: JobDetails): JobMask {
+  const subject = how.subject(job.subject ?? '');
+  return { ...textMask(how.text), subject: () => subject };
 }
 
 /** Null after a timeout. A payload that is too large is empty. */
@@ -194,8 +224,8 @@ function valueMask(
     let offset = 0;
     for (const { start, text: token } of scalars) {
       const value = token.startsWith('"') ? (JSON.parse(token) as string) : token;
-      // After a label, as in `x-access-token:`, only the first word of a URL's placeholder would be replaced.
-      const masked = maskText(value.replace(/‹hidden password[^‹›]*›\d*/g, mask));
+      // Only the first word of a placeholder within a URL would be replaced.
+      const masked = maskText(value.replace(/(?<!^)‹hidden [^‹›]*›\d*/g, mask));
       if (masked !== value) {
         parts.push(text.slice(offset, start), JSON.stringify(masked));
         offset = start + token.length;

@@ -3,10 +3,15 @@ import { awaitedMembersNote } from '../../../core/internal-api/awaited-members.t
 import { rejectedSignalNote, unknownWorkflowNote } from '../../../core/job/step-failures.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot, TimelineEntry } from '../../../index.ts';
 import { mask } from '../redaction/quoted-values.ts';
-import { isMasked, masksOf, type JobMask } from './job-mask.ts';
+import { isMasked, masksOf, reducedMask, type JobMask } from './job-mask.ts';
 import { asShown, type Shown, type Source } from './reader.ts';
 
-export type ShownJob = Shown<JobSnapshot>;
+export type ShownJob = Shown<
+  JobSnapshot & {
+    /** Its texts are missing, although the reader may see them, because the list hasn't read its payloads. */
+    readonly isReduced?: true;
+  }
+>;
 export type ShownDetails = Shown<JobDetails>;
 export type ShownAttempt = Shown<AttemptSnapshot>;
 /** Its texts are masked when they are first read, because a job can have more steps than a page has time for. */
@@ -100,6 +105,7 @@ export function shownJob(job: JobSnapshot, how: JobMask): ShownJob {
     startedAt: job.startedAt,
     finishedAt: job.finishedAt,
     revision: job.revision,
+    ...(how === reducedMask && hasText(job) && { isReduced: true as const }),
   });
 }
 

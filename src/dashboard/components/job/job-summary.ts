@@ -8,6 +8,11 @@ import { age } from '../time.ts';
 
 /** The details cell of a job in a list: its error, its progress, or what it is waiting for. */
 export function jobSummary(job: ShownJob, { now }: Pick<Context, 'now'>): Content {
+  const summary = summaryOf(job, now);
+  return job.isReduced ? html`${summary} <span class="sub">Open the job for its full details</span>` : summary;
+}
+
+function summaryOf(job: ShownJob, now: Date): Content {
   const line = job.lastError && errorSummary(job.lastError);
   const error = line && html`<span class="cut">${untrustedText(line)}</span>`;
 
