@@ -389,11 +389,14 @@ forEachDriver(driver => {
         return statements.flatMap(text => text.match(/trace_state/g)?.length ?? []);
       };
 
-      expect([await payloadsPerStatement(), await payloadsPerStatement()]).toEqual([[50], []]);
+      // PostgreSQL names the columns once for all jobs.
+      const payloads = (count: number) => [driver === 'postgresql' ? 1 : count];
+
+      expect([await payloadsPerStatement(), await payloadsPerStatement()]).toEqual([payloads(50), []]);
       on.clock.advance(1000);
       await on.jobs.submit(several('new', 2, { id: 1 }, { subject: 'order:1' }));
-      expect(await payloadsPerStatement()).toEqual([2]);
-      expect(await payloadsPerStatement('&text=id')).toEqual([50]);
+      expect(await payloadsPerStatement()).toEqual(payloads(2));
+      expect(await payloadsPerStatement('&text=id')).toEqual(payloads(50));
     });
   });
 });
