@@ -1,3 +1,4 @@
+import { listedName } from '../../core/job/steps.ts';
 import type { BatchCounts, TimelineEntry } from '../../index.ts';
 import { numberText } from './format.ts';
 
@@ -48,6 +49,12 @@ function countsText(counts: BatchCounts): string {
 /** From its first start to its end, including the waits between its attempts; null if it hasn't ended. */
 export function stepDurationMs({ startedAt, endedAt }: TimelineEntry): number | null {
   return endedAt === null ? null : Math.max(0, endedAt.getTime() - startedAt.getTime());
+}
+
+/** What a redo of this step's name runs again. */
+export function redoneText(step: TimelineEntry, all: readonly TimelineEntry[]): string {
+  const others = all.filter(each => each !== step && each.isStored && listedName(each.name) === step.name).length;
+  return others === 0 ? 'the step' : `the step and ${numberText(others)} more of its name with a suffix`;
 }
 
 /** Accompanies advice to redo a failed step, which would otherwise ship an order that was refunded. */

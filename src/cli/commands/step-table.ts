@@ -1,6 +1,7 @@
 import {
   compensationWarning,
   kindText,
+  redoneText,
   stepDurationMs,
   stepProgressText,
   stepStateText,
@@ -9,7 +10,6 @@ import { duration } from '../../admin/operator/format.ts';
 import { failedBatchOf, maxListedValueLength, stepsPerPage } from '../../admin/operator/queries/job.ts';
 import { isMasked, type ShownJob, type ShownStep } from '../../admin/operator/shown/shown-to.ts';
 import { errorSummary } from '../../core/input/error-summary.ts';
-import { isRedone } from '../../core/job/steps.ts';
 import type { JobKey } from '../../index.ts';
 import { formatNumber, formatTime, shellQuote } from '../output/format.ts';
 import { styled, truncateTo } from '../output/span.ts';
@@ -45,8 +45,7 @@ export function printSteps({ stdout, terminal }: Invocation, owner: ShownJob, st
   }
   const caught = steps.findLast(({ state }) => state === 'failed');
   if (caught && owner.state === 'failed') {
-    const others = steps.filter(step => step !== caught && step.isStored && isRedone(step.name, [caught.name])).length;
-    const which = others === 0 ? 'the step' : `the step and ${formatNumber(others)} more of its name with a suffix`;
+    const which = redoneText(caught, steps);
     stdout.line(`To redo ${which}, run: retry --redo=${shellQuote(typedName(caught))} ${jobArgs(owner)}`);
     stdout.line(compensationWarning);
   }
