@@ -95,8 +95,9 @@ function changesOfHidden(reader: Reader, jobs: Control) {
 
       const redo = chosen.map(step => step!.name);
       // `resurrect()` widens a name to its suffixes, which would repeat the effects of steps that nobody has selected.
-      if (steps.some(step => step.isStored && !chosen.includes(step) && isRedone(step.name, redo)))
+      if (steps.some(step => step.isStored && !chosen.includes(step) && isRedone(step.name, redo))) {
         return 'redo_widens';
+      }
 
       return jobs
         .resurrect(id, { ...options, redo })
