@@ -10,7 +10,9 @@ const mail = defineJob<object>()({ name: 'mail' });
 
 forEachDriver(driver => {
   const on = useJobs(driver);
-  const read = async (page: string) => textOf((await new Visitor(on).get({ page })).text);
+  // With a function, the pages leave no masked rows in the cache that the CLI would use.
+  const visitor = new Visitor(on, { redact: () => false });
+  const read = async (page: string) => textOf((await visitor.get({ page })).text);
   const failed = (id: string, bytes: number, error: string) => {
     const options = { id, subject: `invoice:${id}`, metadata: { plan: 'gold' } };
     return failJob(on, mail.create({ password: 'hunter22', file: 'x'.repeat(bytes) }, options), { error });
