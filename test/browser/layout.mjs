@@ -11,7 +11,14 @@ export async function fits(page, name) {
 
 /** Waits until the buttons of a page that an action has opened accept clicks. */
 export function settled(page) {
-  return page.locator('main').evaluate(main => Promise.all(main.getAnimations().map(({ finished }) => finished)));
+  return page.evaluate(() =>
+    Promise.all(
+      document
+        .querySelector('main')
+        .getAnimations()
+        .map(each => each.finished),
+    ),
+  );
 }
 
 /** Checks all of axe's rules, or the named ones. */
