@@ -24,6 +24,9 @@ test.each([
   ['{"errorCode":"05","errno":-111} SQLSTATE[40P01]', '{"errorCode":"05","errno":-111} SQLSTATE[40P01]'],
   ['returned 404 rows, failed with 500.00 EUR', 'returned … rows, failed with … EUR'],
   ['wrong code 483920, zip code 90210, barcode 17', 'wrong code …, zip code …, barcode …'],
+  ['HTTP code 401, SMTP code 421, gRPC code 14', 'HTTP code 401, SMTP code 421, gRPC code 14'],
+  ['Request failed with 401, upload 7 failed (413)', 'Request failed with 401, upload … failed (413)'],
+  ['Payment failed with 450 CHF', 'Payment failed with … CHF'],
   ['', ''],
   ['x'.repeat(400), 'x'.repeat(300)],
 ])('the error %j has the pattern %j', (message, pattern) => {

@@ -332,6 +332,18 @@ forEachDriver(driver => {
       }
     });
 
+    test('is matched exactly without a colon too, and where an error names it', async () => {
+      await on.jobs.submit(
+        ['ORD-42', 'ORD-421'].map(subject => job(subject.slice(4), { order: subject }, { subject })),
+      );
+      for (const id of ['7', '71']) {
+        await failJob(on, job(id, {}, { subject: `cart:${id}` }), { error: `Error: cart ${id} is empty` });
+      }
+
+      expect(idsIn(await search('ORD-42'))).toEqual(['42']);
+      expect(idsIn(await search('cart 7'))).toEqual(['7']);
+    });
+
     test("doesn't keep a search from finding its job by the start of a value, or by a key", async () => {
       await on.jobs.submit([
         job('invoice', { number: 'INV-2027-0012' }, { subject: 'INV-2027-0012' }),

@@ -33,14 +33,15 @@ const longestName = 15;
 const separator = String.raw`["']?[ :=#([]{1,3}["']?`;
 const answered = 'answered|responded|replied|returned';
 /** After any other word, a code may be an id, as in `product code 48211`. */
-const codeKinds = `err(?:or)?|status|exit|response|result|return|reason|declined?|(?:${answered}|declined|rejected|failed|exited|closed) with`;
-const units = 'ms|seconds|bytes|rows|items|records|results|cents|usd|eur|gbp';
+const codeKinds = `err(?:or)?|status|http|smtp|grpc|unexpected|exit|response|result|return|reason|declined?|(?:${answered}|declined|rejected|failed|exited|closed) with`;
+const units = 'ms|seconds|bytes|rows|items|records|results|cents|usd|eur|gbp|chf';
 
 /** A number that the word before it marks as a status or an error code, which tells causes apart. */
 const code = new RegExp(
   String.raw`(?=-?[a-z]{0,2}\d)(${[
     String.raw`(?<=\b(?:HTTP(?:\/[\d.]{1,3}| error)?|status|responded with)${separator})[1-5]\d\d`,
-    String.raw`(?<=(?:(?:${answered})(?: with)?(?: an?)?|response|error|exception)${separator})[45]\d\d`,
+    String.raw`(?<=(?:(?:${answered})(?: with)?(?: an?)?|failed with|response|error|exception)${separator})[45]\d\d`,
+    String.raw`(?<=failed \()[45]\d\d(?=\))`,
     String.raw`(?<=(?:(?:${codeKinds})[ _-]?code|errno|SQLSTATE)${separator})-?[a-z]{0,2}\d[\da-z]{0,6}`,
     String.raw`(?<=(?<![\p{L}\p{N}][ _-]?)code${separator})-?[a-z]{0,2}\d[\da-z]{0,4}`,
     String.raw`(?<=\bwith code${separator})\d\d?`,

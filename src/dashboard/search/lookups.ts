@@ -141,12 +141,13 @@ export function literalLookup(filter: ListFilter): Lookup {
   const findExcerpt = excerptFinder(text);
   const escaped = JSON.stringify(text).slice(1, -1);
   const findEscaped = excerptFinder(escaped);
+  const subject = searchTermsOf(text).field?.subject ?? text;
 
   return {
     filter,
     match: ({ job, payload }) => {
       const { id, state, metadata } = job;
-      if (hasOtherSubject(job, text)) {
+      if (hasOtherSubject(job, subject)) {
         return false;
       }
       if (hasText(id)) {

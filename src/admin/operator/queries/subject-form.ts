@@ -10,5 +10,9 @@ export function hasOtherSubject({ id, subject = '' }: ShownJob, text: string): b
   const idStart = text.lastIndexOf(':') + 1;
   const isSameNoun = subject.slice(0, idStart).toLowerCase() === text.slice(0, idStart).toLowerCase();
 
-  return hasSubjectForm(text) && id !== text && isSameNoun && subject.slice(idStart) !== text.slice(idStart);
+  const isOtherId = hasSubjectForm(text) && isSameNoun && subject.slice(idStart) !== text.slice(idStart);
+  // A subject needs no colon: `ORD-421` isn't `ORD-42` either.
+  const isLongerNumber = subject.startsWith(text) && /^\d\d/.test(subject.slice(text.length - 1));
+
+  return id !== text && (isOtherId || isLongerNumber);
 }
