@@ -7,7 +7,7 @@ import {
   type JobDetails,
   type Logger,
 } from '../index.ts';
-import type { Redact } from '../admin/operator/redaction/options.ts';
+import type { Redact } from '../core/redaction/options.ts';
 import type { DashboardJobs } from '../admin/operator/dashboard-jobs.ts';
 
 /** The options of `createDashboard()`. */

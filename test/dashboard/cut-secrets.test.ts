@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { sha256, shortened } from '../../src/core/basics/text.ts';
-import { withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
+import { withoutSecrets } from '../../src/core/redaction/secrets.ts';
 import { defineWorkflow, type JobOf } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';
 import { useJobs } from '../support/builders.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { compacted, indented, valuesIn } from '../../src/admin/operator/redaction/json-text.ts';
+import { compacted, indented, valuesIn } from '../../src/core/redaction/json-text.ts';
 
 /** Values that a parse and stringify round trip may change. */
 const texts = [

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { sha256 } from '../../src/core/basics/text.ts';
 import type { DashboardAccess, DashboardOptions } from '../../src/dashboard/index.ts';
-import { redactedContent } from '../../src/admin/operator/redaction/message-content.ts';
+import { redactedContent } from '../../src/admin/operator/shown/message-mask.ts';
 import { shownTo } from '../../src/admin/operator/shown/shown-to.ts';
 import type { DeadLetter } from '../../src/unit-of-work/broker-call.ts';
 import { documentOf } from '../../src/unit-of-work/dead-letter-format.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { compacted, indented } from '../../src/admin/operator/redaction/json-text.ts';
-import { redacted } from '../../src/admin/operator/redaction/secrets.ts';
+import { compacted, indented } from '../../src/core/redaction/json-text.ts';
+import { redacted } from '../../src/core/redaction/secrets.ts';
 import { restored } from '../../src/admin/operator/shown/edit-payload.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { useJobs } from '../support/builders.ts';

@@ -1,9 +1,9 @@
 import { inspect } from 'node:util';
 import { describe, expect, test } from '@jest/globals';
 import type { JobDetails } from '../../src/index.ts';
-import { isSecretKey } from '../../src/admin/operator/redaction/labels.ts';
-import type { RedactOptions } from '../../src/admin/operator/redaction/options.ts';
-import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
+import { isSecretKey } from '../../src/core/redaction/labels.ts';
+import type { RedactOptions } from '../../src/core/redaction/options.ts';
+import { redacted, withoutSecrets } from '../../src/core/redaction/secrets.ts';
 import { restored } from '../../src/admin/operator/shown/edit-payload.ts';
 import { forSeeds, type Random } from '../support/property.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { withField } from '../../src/core/job/submission.ts';
 import { shortened } from '../../src/core/basics/text.ts';
-import { redacted, withoutSecrets } from '../../src/admin/operator/redaction/secrets.ts';
+import { redacted, withoutSecrets } from '../../src/core/redaction/secrets.ts';
 import { restored } from '../../src/admin/operator/shown/edit-payload.ts';
 import { defineJob, type JobDetails } from '../../src/index.ts';
 import { Operator } from '../cli/support/operator.ts';

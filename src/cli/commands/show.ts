@@ -1,6 +1,6 @@
 import { executorLabel } from '../../admin/operator/executor-label.ts';
 import { suspensionNote } from '../../admin/operator/queries/job.ts';
-import { indentedWithin } from '../../admin/operator/redaction/json-text.ts';
+import { indentedWithin } from '../../core/redaction/json-text.ts';
 import type { JobReport, ShownDetails, ShownFamily, ShownLog } from '../../admin/operator/shown/shown-to.ts';
 import { exitCodes } from '../cli-error.ts';
 import { filterOptions } from '../options/job-filter.ts';

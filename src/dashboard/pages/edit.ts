@@ -1,6 +1,6 @@
 import { html, untrustedText, type Content, type Html } from '../html.ts';
 import { definitionOf, jobKeyFromUrl, type Context, type Page, type View } from './page.ts';
-import { compacted, indentedWithin } from '../../admin/operator/redaction/json-text.ts';
+import { compacted, indentedWithin } from '../../core/redaction/json-text.ts';
 import { linkTo } from '../links.ts';
 import { actionForm, field } from '../components/form.ts';
 import { notice } from '../components/elements.ts';

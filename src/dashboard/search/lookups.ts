@@ -2,7 +2,7 @@ import { textMatcher } from '../../core/input/search.ts';
 import { jsonContains, type JsonCondition } from '../../core/internal-api/keys.ts';
 import type { ListFilter } from '../../admin/operator/queries/list-filter.ts';
 import { hasOtherSubject, hasSubjectForm } from '../../admin/operator/queries/subject-form.ts';
-import { valuesIn } from '../../admin/operator/redaction/json-text.ts';
+import { valuesIn } from '../../core/redaction/json-text.ts';
 import type { Candidate, Reader } from '../../admin/operator/shown/shown-to.ts';
 import { excerptFinder, wholeExcerpt, type Excerpt } from './excerpts.ts';
 import { metadataLabel, unquoted } from './quoting.ts';

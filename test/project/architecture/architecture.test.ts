@@ -200,11 +200,11 @@ const cases: readonly Case[] = [
     title: 'the dashboard and the CLI import no masking function and no type of a stored value',
     rule: rules.operatorsReadOnlyWhatIsShown,
     broken: {
-      'src/dashboard/a.ts': `import '../admin/operator/redaction/secrets.ts';\nimport '../admin/operator/redaction/json-text.ts';`,
+      'src/dashboard/a.ts': `import '../core/redaction/secrets.ts';\nimport '../core/redaction/json-text.ts';`,
       'src/cli/b.ts': `import type { JobKey, JobSnapshot as Job } from '../index.ts';`,
       'src/admin/c.ts': `import type { JobSnapshot } from '../index.ts';`,
     },
-    said: ['src/dashboard/a.ts imports ../admin/operator/redaction/secrets.ts', 'src/cli/b.ts imports JobSnapshot'],
+    said: ['src/dashboard/a.ts imports ../core/redaction/secrets.ts', 'src/cli/b.ts imports JobSnapshot'],
   },
   {
     title: 'a layer lists no package that it does not import',

@@ -42,6 +42,8 @@ export const layers: readonly Layer[] = [
   ),
   folder('core/job', ['core/input', 'core/internal-api', 'core/basics', 'core/loops'], ['node:util', 'uuid']),
   folder('core/messages', ['core/input', 'core/basics', 'core/job'], ['node:util', 'uuid']),
+  // What counts as a secret. The dashboard and the CLI mask by it, and a consumer before it stores an error.
+  folder('core/redaction', ['core/input', 'core/job'], []),
   folder('core/contracts', ['core/input', 'core/internal-api', 'core/basics', 'core/job', 'core/messages'], []),
   // Logic that the SQL and memory stores share with each other, the executor and `admin`.
   folder('core/rules', ['core/input', 'core/basics', 'core/job', 'core/contracts'], []),
@@ -278,16 +280,25 @@ export const layers: readonly Layer[] = [
   // The queries, redaction and replay rules that the dashboard and the CLI share.
   folder(
     'admin/operator',
-    ['index.ts', 'core/input', 'core/internal-api', 'core/basics', 'core/job', 'core/contracts', 'admin'],
+    [
+      'index.ts',
+      'core/input',
+      'core/internal-api',
+      'core/basics',
+      'core/job',
+      'core/contracts',
+      'core/redaction',
+      'admin',
+    ],
     ['node:timers/promises'],
   ),
   folder(
     'dashboard',
-    ['index.ts', 'core/input', 'core/internal-api', 'core/loops', 'admin/operator'],
+    ['index.ts', 'core/input', 'core/internal-api', 'core/loops', 'core/redaction', 'admin/operator'],
     ['node:crypto', 'type node:http'],
   ),
   // The dashboard's subpath, which is all that the CLI's `dashboard` command needs.
-  file('dashboard/index.ts', ['admin/operator', 'dashboard'], []),
+  file('dashboard/index.ts', ['core/redaction', 'admin/operator', 'dashboard'], []),
   // The NestJS integration, a separate subpath.
   folder(
     'nestjs',
@@ -319,6 +330,7 @@ export const layers: readonly Layer[] = [
       'core/input',
       'core/internal-api',
       'core/monitoring',
+      'core/redaction',
       'admin/operator',
       'dashboard/index.ts',
       'entities',

@@ -58,7 +58,7 @@ const storedTypes =
 /** Pages and commands neither mask for themselves nor hold a stored value: they read through `shownTo()`. */
 export const operatorsReadOnlyWhatIsShown: Rule = tree => {
   const isOfOperator = (file: string) => /^src\/(dashboard|cli)\//.test(file);
-  const masks = /^src\/admin\/operator\/(redaction\/(?!json-text|options)|shown\/job-(mask|values))/;
+  const masks = /^src\/(core\/redaction\/(?!json-text|options)|admin\/operator\/shown\/(job-values|\w+-mask))/;
   const masking = importsIn(tree).filter(({ file, target }) => isOfOperator(file) && masks.test(target ?? ''));
   // One gives the stored job to the application's own `links`, and the other narrows the API to its changes.
   const exempt = ['src/dashboard/options.ts', 'src/cli/commands/actions.ts'];

@@ -1,7 +1,7 @@
 import type { HeldMessageKey, HeldMessageKeys, Problem } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { Reader, Shown } from '../shown/reader.ts';
-import { mask } from '../redaction/quoted-values.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
 import { findMessages, receivedStateOf } from './messages.ts';
 import { nullIfTooSlow } from './too-slow.ts';
 

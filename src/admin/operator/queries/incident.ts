@@ -8,7 +8,7 @@ import {
 import type { BoundedCount, DeadLetteredMessage, InboxFilter, InboxGroup, InboxGroups } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { Reader, Shown } from '../shown/reader.ts';
-import { mask } from '../redaction/quoted-values.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
 import { findMessages, maskedDeadLetters, type ShownReceipt } from './messages.ts';
 import { nullIfTooSlow } from './too-slow.ts';
 

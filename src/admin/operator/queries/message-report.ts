@@ -3,7 +3,8 @@ import { InvalidOptionError, type JobFilter, type JobSnapshot } from '../../../i
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import { shownJobs, type ShownJob } from '../shown/job-values.ts';
 import type { Source } from '../shown/reader.ts';
-import { isJson, mayShow, messageMask, redactedContent } from '../redaction/message-content.ts';
+import { isJson } from '../../../core/redaction/json-text.ts';
+import { mayShow, messageMask, redactedContent } from '../shown/message-mask.ts';
 import { isBase64, search, shownOutgoing, shownReceipt, type ShownOutgoing, type ShownReceipt } from './messages.ts';
 
 export interface ShownContent {

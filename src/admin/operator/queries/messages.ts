@@ -8,7 +8,7 @@ import type {
 import { QueryTooSlowError, type DeadLetteredMessage, type OutboxMessageSnapshot } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { Reader, Shown } from '../shown/reader.ts';
-import { messageMask, restrictedMask, type MessageMask } from '../redaction/message-content.ts';
+import { messageMask, restrictedMask, type MessageMask } from '../shown/message-mask.ts';
 
 export type ShownOutgoing = Shown<OutboxMessageSnapshot>;
 export type ShownReceipt = Shown<ReceiptSnapshot>;

@@ -1,7 +1,7 @@
 import { outboxStates, type InboxFilter, type InboxPage } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
 import type { Reader } from '../shown/reader.ts';
-import { withoutSecrets } from '../redaction/secrets.ts';
+import { withoutSecrets } from '../../../core/redaction/secrets.ts';
 import { deadLetterPages } from '../replay-selection.ts';
 import { findMessages, type FoundMessages } from './messages.ts';
 

@@ -9,7 +9,7 @@ import {
   type JobSnapshot,
 } from '../../../index.ts';
 import type { MessagePageOptions } from '../../message-lists.ts';
-import { mask } from '../redaction/quoted-values.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
 import { masksOf, plainMask, type JobMask } from './job-mask.ts';
 import { shownMetadata } from './job-values.ts';
 import { asShown, type Reader, type Shown, type Source } from './reader.ts';

@@ -7,8 +7,8 @@ import {
   type JobDetails,
   type Submission,
 } from '../../../index.ts';
-import { compacted, tokensOf, valuesIn } from '../redaction/json-text.ts';
-import { redacted, type Redacted } from '../redaction/secrets.ts';
+import { compacted, tokensOf, valuesIn } from '../../../core/redaction/json-text.ts';
+import { redacted, type Redacted } from '../../../core/redaction/secrets.ts';
 import { maskOf } from './job-mask.ts';
 import type { Reader } from './reader.ts';
 
@@ -137,5 +137,7 @@ export function restored(edited: string, original: string, redact: (json: string
 /** The masks and placeholders in the keys and strings of valid JSON. */
 function masksIn(json: string): Set<string> {
   const strings = tokensOf(json).filter(({ text }) => text.startsWith('"'));
-  return new Set(strings.flatMap(({ text }) => (JSON.parse(text) as string).match(/‹hidden[^›]{0,200}›?/g) ?? []));
+  return new Set(
+    strings.flatMap(({ text }) => (JSON.parse(text) as string).match(/‹hidden[^›]{0,200}›?|%E2%80%B9hidden/gi) ?? []),
+  );
 }

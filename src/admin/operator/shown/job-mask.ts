@@ -3,10 +3,10 @@ import { slicesOf } from '../../../core/basics/slices.ts';
 import { errorKind } from '../../../core/input/error-kind.ts';
 import type { JobDetails, JobKey } from '../../../index.ts';
 import { nullIfTooSlow } from '../queries/too-slow.ts';
-import { tokensOf, valuesIn } from '../redaction/json-text.ts';
-import { mask } from '../redaction/quoted-values.ts';
-import { isSecretKey } from '../redaction/labels.ts';
-import { createRedactor, redacted } from '../redaction/secrets.ts';
+import { tokensOf, valuesIn } from '../../../core/redaction/json-text.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
+import { isSecretKey } from '../../../core/redaction/labels.ts';
+import { createRedactor, redacted } from '../../../core/redaction/secrets.ts';
 import type { Reader, Source } from './reader.ts';
 
 /** How the texts of one job appear to one reader. */

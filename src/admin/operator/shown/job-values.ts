@@ -2,7 +2,7 @@ import { firstLine } from '../../../core/input/error-summary.ts';
 import { awaitedMembersNote } from '../../../core/internal-api/awaited-members.ts';
 import { rejectedSignalNote, unknownWorkflowNote } from '../../../core/job/step-failures.ts';
 import type { AttemptSnapshot, JobDetails, JobSnapshot, TimelineEntry } from '../../../index.ts';
-import { mask } from '../redaction/quoted-values.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
 import { isMasked, masksOf, reducedMask, type JobMask } from './job-mask.ts';
 import { asShown, type Shown, type Source } from './reader.ts';
 

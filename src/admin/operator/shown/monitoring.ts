@@ -10,7 +10,7 @@ import type {
   UnknownJobs,
 } from '../../../index.ts';
 import type { RecurringPageOptions } from '../../recurring.ts';
-import { mask } from '../redaction/quoted-values.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
 import { withShownGroups, type GroupOptions, type ShownGroups } from './groups.ts';
 import { masksOf, plainMask } from './job-mask.ts';
 import { asShown, ScopeError, type Reader, type Shown, type Source } from './reader.ts';

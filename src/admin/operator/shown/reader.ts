@@ -1,6 +1,6 @@
 import type { Control } from '../../../index.ts';
 import type { DashboardJobs } from '../dashboard-jobs.ts';
-import type { RedactOptions } from '../redaction/options.ts';
+import type { RedactOptions } from '../../../core/redaction/options.ts';
 
 /** Whom jobs and messages are shown to: a user of the dashboard, or whoever runs the CLI. */
 export interface Reader extends RedactOptions {

@@ -4,7 +4,7 @@ import { linkTo } from '../../links.ts';
 import type { Context } from '../../pages/page.ts';
 import { executorLabel } from '../../../admin/operator/executor-label.ts';
 import { usedAttempts } from '../../../admin/operator/queries/job.ts';
-import { compacted, indented } from '../../../admin/operator/redaction/json-text.ts';
+import { compacted, indented } from '../../../core/redaction/json-text.ts';
 import {
   isMasked,
   type JobReport,

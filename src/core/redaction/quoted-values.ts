@@ -16,8 +16,8 @@ const afterCut = /^(?:$|[\r\n\ufffd]|["'](?! ?[:=])| ?…|\\ud)/;
 const maxEllipses = 100;
 
 /**
- * Finds the secrets in a text, and what remains of them where it was cut. Errors are cut when they are stored, where
- * the rules for redaction aren't known.
+ * Finds the secrets in a text, and what remains of them where it was cut. Errors are cut when they are stored,
+ * before any mask.
  */
 export function quotedValues(text: string, secrets: readonly string[]): Span[] {
   const tails = Array.from(text.matchAll(/ … /g), ({ index }) => index + 3).slice(0, maxEllipses);

@@ -1,11 +1,12 @@
 import { errorKindText } from '../../../core/input/message-error-kind.ts';
 import type { ContentHead } from '../../../core/internal-api/message-search.ts';
 import type { JobDetails } from '../../../index.ts';
-import type { Reader } from '../shown/reader.ts';
-import type { Redact, RedactOptions } from './options.ts';
-import { mask } from './quoted-values.ts';
-import { isSecretKey } from './labels.ts';
-import { createRedactor, redacted, withoutSecrets, type Redacted } from './secrets.ts';
+import type { Reader } from './reader.ts';
+import type { Redact, RedactOptions } from '../../../core/redaction/options.ts';
+import { mask } from '../../../core/redaction/quoted-values.ts';
+import { isJson } from '../../../core/redaction/json-text.ts';
+import { isSecretKey } from '../../../core/redaction/labels.ts';
+import { createRedactor, redacted, withoutSecrets, type Redacted } from '../../../core/redaction/secrets.ts';
 
 export type MessageMask = (text: string, kind: 'field' | 'error') => string;
 
@@ -51,15 +52,6 @@ export function redactedContent(content: string, redact: RedactOptions['redact']
     },
     secrets: [],
   };
-}
-
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 function hidingOnError(redact: Redact): Redact {

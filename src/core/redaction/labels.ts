@@ -85,7 +85,7 @@ function valueLength(before: string, key: string, rest: string): number {
   const patterns = [
     /[?&]$/.test(before) && /^[^\s&"]*(?: … [^\s&"]+)?/,
     /; ?$/.test(before) && /^[^\r\n;"]*/,
-    /(?:authorization|cookies?)(?:[_-]?headers?)?$/i.test(key) && /^.*/,
+    /authorization|cookie/i.test(key) && /^.*/,
     bareValue,
   ];
   return Math.max(...patterns.map(pattern => (pattern && pattern.exec(rest)?.[0].length) || 0));

@@ -140,3 +140,12 @@ function positionIn(container: OpenContainer | undefined): { path: string; key: 
 function isStart(token: string): boolean {
   return token === '[' || token === '{';
 }
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,6 +1,6 @@
-import { escapeInvisible } from '../../../core/input/invisible-characters.ts';
-import type { JobDetails } from '../../../index.ts';
-import { valuesIn, type JsonValue } from './json-text.ts';
+import { escapeInvisible } from '../input/invisible-characters.ts';
+import type { JobDetails } from '../job/snapshot.ts';
+import { isJson, valuesIn, type JsonValue } from './json-text.ts';
 import { isSecretKey, labelledValues, namesNextElement } from './labels.ts';
 import { mask, minSecretLength, quotedValues, withMasks, type Span } from './quoted-values.ts';
 import { urlPasswordEnds, urlPasswords } from './url-passwords.ts';
@@ -22,7 +22,8 @@ interface HiddenValue extends JsonValue {
   readonly isPartly?: boolean;
 }
 
-export function redacted(text: string, redact: RedactOptions['redact'], job: JobDetails): Redacted {
+/** @param job only a `redact` function needs it */
+export function redacted(text: string, redact: RedactOptions['redact'], job?: JobDetails): Redacted {
   const hidden = new Map<string, string>();
   const paths = new Map<string, string>();
   const secrets: string[] = [];
@@ -90,6 +91,21 @@ export function createRedactor(
   };
 }
 
+/** Searching this much JSON for secrets takes tenths of a second, during which no other message is handled. */
+const maxSearchedContent = 1_000_000;
+
+/**
+ * Masks a message's secrets in its error before that is stored. The content of a failing message stays in its broker, so
+ * no page could find them later. The error keeps its class, by which consumers recognize it.
+ */
+export function withoutSecretsOf(content: string, error: string): string {
+  if (content.length > maxSearchedContent || !isJson(content)) return error;
+
+  const values = [...new Set(redacted(content, 'secrets').secrets.flatMap(spellingsOf))].slice(0, maxValues);
+  const start = /^\w*Error: /.exec(error)?.[0].length ?? 0;
+  return error.slice(0, start) + withMasks(error.slice(start), quotedValues(error.slice(start), values));
+}
+
 /** Removes ANSI color codes, raw or escaped, which would separate a key from its value. */
 function withoutColors(text: string): string {
   return text.replace(/(?:(?:\u001b|\\{1,4}(?:u001[bB]|x1[bB]|033))\[|\u009b)[\d;:]*[mK]/g, '');
@@ -122,7 +138,7 @@ const maxPaths = 4_000_000;
  * The outermost hidden values, from left to right. Paths and nested values can add up to the square of the payload's
  * length, so a payload beyond `maxExamined` or `maxPaths` is hidden whole.
  */
-function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDetails): readonly HiddenValue[] {
+function hiddenValues(text: string, redact: RedactOptions['redact'], job?: JobDetails): readonly HiddenValue[] {
   const whole = [{ path: '', key: null, start: text.length - text.trimStart().length, end: text.trimEnd().length }];
   if (redact === 'none' || redact === 'all') {
     return redact === 'all' ? whole : [];
@@ -142,7 +158,7 @@ function hiddenValues(text: string, redact: RedactOptions['redact'], job: JobDet
     waiting.push(value);
 
     const isHidden =
-      (redact !== 'secrets' && redact(path, JSON.parse(text.slice(start, end)), job)) ||
+      (redact !== 'secrets' && redact(path, JSON.parse(text.slice(start, end)), job!)) ||
       (key !== null && isSecretKey(key)) ||
       // Paths repeat keys, so an object with a secret in a key, which may be a URL, is hidden whole.
       children.some(child => child.key?.includes('/') && secretsIn(child.key).length > 0);

@@ -1,4 +1,4 @@
-import type { JobDetails } from '../../../index.ts';
+import type { JobDetails } from '../job/snapshot.ts';
 
 /**
  * Returns `true` to redact a value of a payload or a result.
