@@ -127,8 +127,8 @@ describe('each error of the library', () => {
   test('is declared in a file that this test scans', () => {
     const source = new URL('../../src/', import.meta.url);
     const declared = readdirSync(source, { recursive: true, encoding: 'utf8' })
-      // The CLI's errors end a command and the dashboard's HTTP errors end a request, so no program catches them.
-      .filter(file => file.endsWith('.ts') && !file.startsWith('cli') && !file.endsWith('http-errors.ts'))
+      // The errors of the CLI, the dashboard and their shared API end a command or a request, so no program catches them.
+      .filter(file => file.endsWith('.ts') && !/^cli|^admin.operator.shown|http-errors\.ts$/.test(file))
       .flatMap(file => [
         ...readFileSync(new URL(file, source), 'utf8').matchAll(/^export class (\w+) extends \w*Error\b/gm),
       ])

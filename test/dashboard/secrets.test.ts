@@ -148,6 +148,8 @@ describe('secrets', () => {
     'sent with Authorization: Custom qxz4',
     'Proxy-Authorization: Digest a="qxz", b=zj',
     'setCookie: a=qxz; b=zj',
+    'cookieJar: a=qxz; b=zj',
+    'authorizationToken: Token qxz',
     'auth: ann:qxz',
   ])('are masked to the end of %j', line => expect(masked(line)).toMatch(/^[^:]+: ‹hidden›$/));
 
