@@ -35,7 +35,7 @@ test('with --yes, a retry by id requires --attempts at a terminal too', async ()
   expect(await stateOf('a')).toBe('failed');
 });
 
-test.each(['tomorrow 9 am', '9am CET', '9am monday'])('reschedule --at %s without quotes changes nothing', async at => {
+test.each(['9am CET', '9am monday'])('reschedule --at %s without quotes changes nothing', async at => {
   const before = await on.jobs.get('report');
 
   const { code, err } = await operator.types('reschedule', 'report', '--at', ...at.split(' '), '--yes');
@@ -214,6 +214,8 @@ test.each([
   [['cancel', '--subject', 'reset:‹hidden›', '--yes'], 'has a masked value'],
   [['resurrect', 'a'], 'was removed. Use `retry --attempts new`'],
   [['reschedule', 'report', '--at', 'tomorrow', '9am', '--yes'], 'in quotes: --at "tomorrow 9am"'],
+  [['reschedule', '--at', 'tomorrow', '9:30', 'pm', 'report', '--yes'], 'in quotes: --at "tomorrow 9:30 pm"'],
+  [['reschedule', 'report', '--at', 'tomorrow', '9', 'am', '--yes'], 'in quotes: --at "tomorrow 9 am"'],
   [['reschedule', '--at', '9:30', 'pm', 'report', '--yes'], 'in quotes: --at "9:30 pm"'],
   [['reschedule', 'report', '--at', 'tomorrow', 'at', '9am', '--yes'], 'in quotes'],
 ])('%j is rejected', async (args, message) => {

@@ -41,8 +41,10 @@ export function parse(argv: readonly string[], commands: readonly Command[]): Pa
     if (token.kind === 'option') {
       const { name, rawName, value, inlineValue } = token;
       checkOption({ name, rawName, value, isInline: inlineValue === true }, accepted, command);
-      const next = tokens[index + 1];
-      if (accepted[name]!.value === 'TIME' && next?.kind === 'positional') rejectSplitTime(name, value!, next.value);
+      if (accepted[name]!.value === 'TIME') {
+        const rest = tokens.slice(index + 1).map(next => (next.kind === 'positional' ? next.value : null));
+        rejectSplitTime(name, [value!, ...(rest.slice(0, [...rest, null].indexOf(null)) as string[])]);
+      }
       values.set(name, [...(values.get(name) ?? []), value ?? '']);
     }
   }
@@ -55,11 +57,16 @@ export function parse(argv: readonly string[], commands: readonly Command[]): Pa
   };
 }
 
-/** Without quotes, `--at tomorrow 9am` would mean midnight, and `9am` would be taken for a job ID. */
-function rejectSplitTime(name: string, value: string, next: string): void {
-  const whole = `${value} ${next}`;
-  if (next === 'at' || 'at' in parseTime(whole, { now: 0, role: 'before', timeZone: 'UTC' })) {
-    throw usageError(`Put a time with spaces in quotes: --${name} "${whole}${next === 'at' ? ' …' : ''}"`);
+/**
+ * Without quotes, `--at tomorrow 9am` would mean midnight, and `9am` would be taken for a job ID. Suggests the longest
+ * run of words that is a time, because a shorter one may be another time: `9:30` instead of `9:30 pm`.
+ */
+function rejectSplitTime(name: string, words: readonly string[]): void {
+  // A script may pass thousands of IDs, and no time has more words.
+  const runs = words.slice(1, 8).map((_, index) => words.slice(0, index + 2).join(' '));
+  const time = runs.findLast(run => 'at' in parseTime(run, { now: 0, role: 'before', timeZone: 'UTC' }));
+  if (time !== undefined || words[1] === 'at') {
+    throw usageError(`Put a time with spaces in quotes: --${name} "${time ?? `${runs[0]} …`}"`);
   }
 }
 
