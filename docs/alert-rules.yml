@@ -2,66 +2,58 @@
 groups:
   - name: mikro-orm-jobs
     rules:
-      # The attempts and deliveries of the last ten minutes, with those of dead processes. increase() misses what a series
-      # counted before its first scrape, such as the first failures after a deployment, so a new series counts in full.
+      # All attempts and deliveries, with those of dead processes, unless a cancellation or a shutdown has ended them. Those
+      # with an error_type have failed. increase() misses what a series counted before its first scrape, such as the first
+      # failures after a deployment, so a new series counts in full.
       - record: mikro_orm_jobs:attempts:increase10m
         expr: |
-          sum by (messaging_destination_name, messaging_mikro_orm_jobs_outcome, error_type) (
+          sum by (messaging_destination_name, error_type) (
             (
-              max_over_time(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!=""}[10m])
+              max_over_time(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!="", error_type!~"cancel_requested|shutdown"}[10m])
               unless messaging_process_duration_count offset 10m
             )
-            or increase(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!=""}[10m])
-            or (max_over_time(mikro_orm_jobs_recovered_total[10m]) unless mikro_orm_jobs_recovered_total offset 10m)
-            or increase(mikro_orm_jobs_recovered_total[10m])
+            or increase(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!="", error_type!~"cancel_requested|shutdown"}[10m])
+            or (
+              max_over_time(mikro_orm_jobs_recovered_total{error_type!~"cancel_requested|shutdown"}[10m])
+              unless mikro_orm_jobs_recovered_total offset 10m
+            )
+            or increase(mikro_orm_jobs_recovered_total{error_type!~"cancel_requested|shutdown"}[10m])
           )
 
-      # Successes and failures. Snoozes, waits, duplicates, cancellations and shutdowns are neither. A job that waits for
-      # a deployment that accepts its payload is reported by JobsProblem instead.
-      - record: mikro_orm_jobs:results:increase10m
+      # The same for four minutes, which shows whether an outage goes on.
+      - record: mikro_orm_jobs:attempts:increase4m
         expr: |
-          mikro_orm_jobs:attempts:increase10m{messaging_mikro_orm_jobs_outcome=~"succeeded|processed"}
-          or mikro_orm_jobs:attempts:increase10m{error_type!~"|cancel_requested|shutdown"}
-          unless mikro_orm_jobs:attempts:increase10m{messaging_mikro_orm_jobs_outcome="snoozed", error_type="payload_invalid"}
-
-      # Shows that a short outage is over, although its failures are still within the ten minutes.
-      - record: mikro_orm_jobs:successes:ratio3m
-        expr: |
-          sum by (messaging_destination_name) (
-            increase(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome=~"succeeded|processed"}[3m])
-          )
-          / sum by (messaging_destination_name) (
-            (messaging_process_duration_count unless messaging_process_duration_count offset 3m)
-            or increase(messaging_process_duration_count[3m])
-          )
-
-      # Shows that an outage is over if the job type has been idle since, so that it has no ratio.
-      - record: mikro_orm_jobs:failures:increase4m
-        expr: |
-          sum by (messaging_destination_name) (
+          sum by (messaging_destination_name, error_type) (
             (
-              max_over_time(messaging_process_duration_count{error_type!=""}[4m])
+              max_over_time(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!="", error_type!~"cancel_requested|shutdown"}[4m])
               unless messaging_process_duration_count offset 4m
             )
-            or increase(messaging_process_duration_count{error_type!=""}[4m])
-            or (max_over_time(mikro_orm_jobs_recovered_total[4m]) unless mikro_orm_jobs_recovered_total offset 4m)
-            or increase(mikro_orm_jobs_recovered_total[4m])
+            or increase(messaging_process_duration_count{messaging_mikro_orm_jobs_outcome!="", error_type!~"cancel_requested|shutdown"}[4m])
+            or (
+              max_over_time(mikro_orm_jobs_recovered_total{error_type!~"cancel_requested|shutdown"}[4m])
+              unless mikro_orm_jobs_recovered_total offset 4m
+            )
+            or increase(mikro_orm_jobs_recovered_total{error_type!~"cancel_requested|shutdown"}[4m])
+          )
+
+      - record: mikro_orm_jobs:final_failures:increase10m
+        expr: |
+          sum by (messaging_destination_name) (
+            mikro_orm_jobs:attempts:increase10m{error_type=~"attempts_exhausted|permanent_error"}
           )
 
       # Over a tenth fails, at least three times, and it either goes on or has used up the retries of three jobs.
       - alert: JobAttemptsFailing
         expr: |
-          sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""})
-          / sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m) > 0.1
-          and sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""}) >= 3
+          sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase10m{error_type!=""})
+          / sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase10m) > 0.1
+          and sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase10m{error_type!=""}) >= 3
           and (
-            mikro_orm_jobs:failures:increase4m > 0
-            or sum by (messaging_destination_name) (
-              mikro_orm_jobs:results:increase10m{error_type=~"attempts_exhausted|permanent_error"}
-            ) >= 3
+            sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase4m{error_type!=""})
+            / sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase4m) > 0.1
+            or mikro_orm_jobs:final_failures:increase10m >= 3
           )
-          unless mikro_orm_jobs:successes:ratio3m > 0.9
-        for: 5m
+        for: 6m
         labels:
           severity: critical
         annotations:
@@ -72,8 +64,8 @@ groups:
       # Reports an outage with too few attempts for JobAttemptsFailing, such as that of a job that runs every five minutes.
       - alert: NoAttemptSucceeds
         expr: |
-          sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type!=""}) > 0
-          unless sum by (messaging_destination_name) (mikro_orm_jobs:results:increase10m{error_type=""}) > 0
+          sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase10m{error_type!=""}) > 0
+          unless sum by (messaging_destination_name) (mikro_orm_jobs:attempts:increase10m{error_type=""}) > 0
         for: 20m
         labels:
           severity: critical
@@ -115,6 +107,19 @@ groups:
           summary: >-
             No process runs the consumer {{ $labels.messaging_destination_name }}, so its messages stay in the broker. Start
             it. If you have removed or renamed it, silence this alert for a day.
+
+      # The database can't tell a dead worker from a deleted decorator, so the health check reports neither.
+      - alert: CronJobGone
+        expr: |
+          max by (messaging_mikro_orm_jobs_schedule) (max_over_time(mikro_orm_jobs_schedule_declared[1d])) == 1
+          unless on (messaging_mikro_orm_jobs_schedule) mikro_orm_jobs_schedule_declared == 1
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            No executor declares the schedule {{ $labels.messaging_mikro_orm_jobs_schedule }}, so it doesn't fire. Start its
+            worker. If you have removed or renamed it, silence this alert for a day.
 
       - alert: JobKeyHeld
         expr: max(mikro_orm_jobs_problems{messaging_mikro_orm_jobs_problem="key_blocked"}) == 1

@@ -19,6 +19,7 @@ export const attributes = {
   failedJobId: 'messaging.mikro_orm_jobs.failed_job_id',
   outcome: 'messaging.mikro_orm_jobs.outcome',
   state: 'messaging.mikro_orm_jobs.state',
+  schedule: 'messaging.mikro_orm_jobs.schedule',
   problem: 'messaging.mikro_orm_jobs.problem',
 } as const;
 
@@ -42,6 +43,7 @@ export const metricNames = {
   running: 'mikro_orm_jobs.executor.running',
   limit: 'mikro_orm_jobs.executor.limit',
   consumerUp: 'mikro_orm_jobs.consumer.up',
+  scheduleDeclared: 'mikro_orm_jobs.schedule.declared',
   relayLag: 'mikro_orm_jobs.relay.lag',
   heldWaiting: 'mikro_orm_jobs.held_key.waiting',
   heldSince: 'mikro_orm_jobs.held_key.since',

@@ -42,6 +42,8 @@ export interface GaugeSource {
   load(): Promise<Load>;
   /** A value for each problem code: 1 while `jobs.health()` reports that problem, and 0 after it has ended. */
   problems(): Promise<ReadonlyMap<string, number>>;
+  /** A value for each schedule's id: 1 while an executor of any process declares it, and then 0. */
+  schedules(): Promise<ReadonlyMap<string, number>>;
   heldMessages(): Promise<HeldMessages>;
 }
 
@@ -68,6 +70,7 @@ export function observeGauges(meter: Meter): void {
   const demand = gauge(metricNames.demand, '{job}', 'Number of handlers that the queue can keep busy.');
   const up = gauge(metricNames.up, '{process}', '1 while this process reads its gauges from the database, else 0.');
   const consumerUp = gauge(metricNames.consumerUp, '{process}', '1 while this process runs the consumer, then 0.');
+  const declared = gauge(metricNames.scheduleDeclared, '{schedule}', '1 while any executor declares it, then 0.');
   const relayLag = gauge(metricNames.relayLag, 's', 'Wait time of the oldest due outbox message.');
   const heldWaiting = gauge(metricNames.heldWaiting, '{job}', 'Number of jobs that wait behind held keys.');
   const heldSince = gauge(metricNames.heldSince, 's', 'Unix time since which the oldest key is held, else 0.');
@@ -89,16 +92,21 @@ export function observeGauges(meter: Meter): void {
         result.observe(consumerUp, Number(isUp), { [attributes.destination]: name });
       }
 
-      const [loads, reports] = await Promise.all([
+      const [loads, reports, schedules] = await Promise.all([
         Promise.all(observed.map(source => source.load())),
         Promise.all(observed.map(source => source.problems())),
+        Promise.all(observed.map(source => source.schedules())),
       ]);
       // An overlapping collection may have reset and removed a source, whose older values this one is about to report.
       active.forEach(addGaugeSource);
 
-      for (const code of new Set(reports.flatMap(report => [...report.keys()]))) {
-        const value = Math.max(...reports.map(report => report.get(code) ?? 0));
-        result.observe(problems, value, { [attributes.problem]: code });
+      for (const [flag, attribute, maps] of [
+        [problems, attributes.problem, reports],
+        [declared, attributes.schedule, schedules],
+      ] as const) {
+        for (const name of new Set(maps.flatMap(map => [...map.keys()]))) {
+          result.observe(flag, Math.max(...maps.map(map => map.get(name) ?? 0)), { [attribute]: name });
+        }
       }
 
       for (const queue of new Set(loads.flatMap(load => [...load.queues.keys()]))) {
@@ -121,7 +129,21 @@ export function observeGauges(meter: Meter): void {
       const areRead = loads.filter((_, index) => active.includes(observed[index]!)).map(load => load.isRead);
       result.observe(up, areRead.length > 0 && !areRead.includes(false) ? 1 : 0);
     },
-    [running, limit, backlog, lag, paused, demand, up, consumerUp, relayLag, heldWaiting, heldSince, problems],
+    [
+      running,
+      limit,
+      backlog,
+      lag,
+      paused,
+      demand,
+      up,
+      consumerUp,
+      relayLag,
+      heldWaiting,
+      heldSince,
+      problems,
+      declared,
+    ],
   );
 }
 
@@ -218,33 +240,30 @@ export class LoadReader {
   }
 }
 
-/**
- * Reads the codes of the problems that `jobs.health()` reports, for a gauge: 1 for a current problem, 0 for one that
- * has ended.
- */
-export class ProblemReader {
-  readonly #jobs: MeasuredJobs;
-  /** SDKs keep reporting the last value of a series, so a code that was seen must return to 0. */
+/** Reads a gauge that is 1 for each name that a query returns, such as the code of a problem. */
+export class FlagReader {
+  readonly #query: () => Promise<readonly string[]>;
+  /** SDKs keep reporting the last value of a series, so a name that was seen must return to 0. */
   readonly #seen = new Set<string>();
   #readAt = -Infinity;
-  #codes: Promise<readonly string[]> = Promise.resolve([]);
+  #names: Promise<readonly string[]> = Promise.resolve([]);
 
-  constructor(jobs: MeasuredJobs) {
-    this.#jobs = jobs;
+  constructor(query: () => Promise<readonly string[]>) {
+    this.#query = query;
   }
 
-  /** Calls `health()` at most every 30 s (`minReadIntervalMs`). Needs no timeout, because `health()` has one of 5 s. */
+  /** Queries at most every 30 s (`minReadIntervalMs`). Needs no timeout, because each query has one of 5 s. */
   async read(): Promise<ReadonlyMap<string, number>> {
     const now = performance.now();
     if (now - this.#readAt >= minReadIntervalMs) {
       this.#readAt = now;
-      this.#codes = context.with(untraced, () => this.#jobs.problems().catch(() => []));
+      this.#names = context.with(untraced, () => this.#query().catch(() => []));
     }
 
-    return this.#valuesOf(await this.#codes);
+    return this.#valuesOf(await this.#names);
   }
 
-  /** Makes the next `read()` call `health()` again, instead of returning the cached codes. */
+  /** Makes the next `read()` query again, instead of returning the cached names. */
   expire(): void {
     this.#readAt = -Infinity;
   }
@@ -254,9 +273,9 @@ export class ProblemReader {
     return this.#valuesOf([]);
   }
 
-  #valuesOf(codes: readonly string[]): ReadonlyMap<string, number> {
-    codes.forEach(code => this.#seen.add(code));
-    return new Map([...this.#seen].map(code => [code, codes.includes(code) ? 1 : 0]));
+  #valuesOf(names: readonly string[]): ReadonlyMap<string, number> {
+    names.forEach(name => this.#seen.add(name));
+    return new Map([...this.#seen].map(name => [name, names.includes(name) ? 1 : 0]));
   }
 }
 

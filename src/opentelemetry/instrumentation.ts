@@ -27,7 +27,7 @@ import {
 } from './propagation.ts';
 import { attributes, system } from './conventions.ts';
 import { endSpan, errorSummary, withSpan } from './spans.ts';
-import { addGaugeSource, ExecutorLimits, LoadReader, ProblemReader, type GaugeSource, type Load } from './gauges.ts';
+import { addGaugeSource, ExecutorLimits, LoadReader, FlagReader, type GaugeSource, type Load } from './gauges.ts';
 import { guardSdkCall } from './guard-sdk-call.ts';
 import { heldMessageReader } from './held-messages.ts';
 import { instruments } from './instruments.ts';
@@ -83,7 +83,8 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
   readonly #attempts: Attempts;
   readonly #limits = new ExecutorLimits();
   readonly #load: LoadReader;
-  readonly #problems: ProblemReader;
+  readonly #problems: FlagReader;
+  readonly #schedules: FlagReader;
   readonly #hasBaggage: boolean;
   readonly #alwaysReports: boolean;
   /** Messages that were counted in a batch, and that their broker consumer is about to try alone. */
@@ -118,7 +119,8 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
     this.#hasBaggage = baggage;
     this.#alwaysReports = alwaysReport;
     this.#load = new LoadReader(jobs);
-    this.#problems = new ProblemReader(jobs);
+    this.#problems = new FlagReader(() => jobs.problems());
+    this.#schedules = new FlagReader(() => jobs.declaredSchedules());
     this.heldMessages = heldMessageReader(jobs);
     jobs.onMessaging((isActive, started) => {
       for (const name of [...this.consumers.keys(), ...started]) this.consumers.set(name, started.includes(name));
@@ -148,6 +150,10 @@ class Instrumentation implements JobsTelemetry, GaugeSource {
 
   async problems(): Promise<ReadonlyMap<string, number>> {
     return this.isActive ? this.#problems.read() : this.#problems.reset();
+  }
+
+  async schedules(): Promise<ReadonlyMap<string, number>> {
+    return this.isActive ? this.#schedules.read() : this.#schedules.reset();
   }
 
   baggage(): string | undefined {

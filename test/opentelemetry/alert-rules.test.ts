@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { messagingProblemsOf } from '../../src/core/events/problems.ts';
+import { declaredSchedule, withSchedule } from '../../src/core/recurring/recurring-options.ts';
 import {
   defineJob,
   defineWorkflow,
@@ -94,7 +95,7 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
     describe('fire for', () => {
       test('an outage whose attempts are all retried, until it is over', async () => {
         await minutes(11, () => sendMails(1));
-        await minutes(8, () => sendMails(1, fail));
+        await minutes(9, () => sendMails(1, fail));
         expect(scrapes.fired()).toEqual(['JobAttemptsFailing mail']);
 
         await minutes(8, () => sendMails(1));
@@ -146,6 +147,14 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
         expect(scrapes.fired()).toEqual(['JobAttemptsFailing order']);
       });
 
+      test('an outage behind a job that polls', async () => {
+        const work = (isDown: boolean) => (isDown ? fail() : Promise.reject(new SnoozeError('30s')));
+        await submit(mail, 3);
+        await minutes(13, minute => run(jobs.handler(mail, () => work(minute >= 4))));
+
+        expect(scrapes.fired()).toEqual(['JobAttemptsFailing mail']);
+      });
+
       test('a message handler that fails', async () => {
         await minutes(9, minute => jobs.unitOfWork.consume({ ...paid, id: `m-${minute}` }, 'billing', fail));
 
@@ -180,6 +189,25 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
         await minutes(11).finally(() => moved.close());
 
         expect(scrapes.fired()).toEqual(['ConsumerGone died', 'ConsumerGone stopped']);
+      });
+
+      test('a declared schedule whose only worker is gone, but not one that a new process declares', async () => {
+        const declaring = (job: typeof mail | typeof once) => {
+          const schedule = declaredSchedule(job, null, { cron: '@yearly' }, 0);
+          return withSchedule(
+            jobs.handler(job, () => {}),
+            schedule,
+          );
+        };
+        await start(declaring(mail));
+        await start(declaring(once));
+        await minutes(2);
+        await deploy();
+        await start(declaring(mail));
+        await minutes(11);
+
+        expect(scrapes.fired()).toEqual(['CronJobGone declared:once']);
+        expect(await jobs.health()).toMatchObject({ status: 'ok' });
       });
 
       test('a schedule whose queue has no executor, without paging', async () => {
@@ -312,6 +340,18 @@ describeWith('prometheus', hasPromtool)('the alert rules', () => {
             ),
           );
         });
+
+        expect(scrapes.fired()).toEqual([]);
+      });
+
+      test('workflows that all sleep, with a few retries', async () => {
+        const order = defineWorkflow<null>()({ name: 'order', steps: ['send', 'pause'] });
+        let calls = 0;
+        const handler = jobs.handler(order, async job => {
+          await job.step('send', () => (++calls % 12 === 0 ? fail() : undefined));
+          await job.sleep('pause', '3d');
+        });
+        await minutes(25, () => jobs.submit([1, 2, 3, 4].map(() => order.create(null))).then(() => run(handler)));
 
         expect(scrapes.fired()).toEqual([]);
       });

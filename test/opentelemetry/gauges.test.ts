@@ -29,6 +29,7 @@ const measured: MeasuredJobs = {
   running: async () => [],
   queueSettings: async () => [],
   problems: async () => [],
+  declaredSchedules: async () => [],
   onMessaging() {},
   async heldMessageKeys() {
     const held = { consumer: 'billing', source: 'orders', key: 'ann@example.org', holderId: 'paid', nextId: 'shipped' };

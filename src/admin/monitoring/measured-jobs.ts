@@ -1,4 +1,5 @@
 import type { Clock } from '../../core/basics/clock.ts';
+import { withTimeout } from '../../core/loops/waiting.ts';
 import type { InboxQueries, OutboxQueries } from '../../core/contracts/messages.ts';
 import type { MessagingProblems } from '../../core/events/problems.ts';
 import type { MeasuredJobs } from '../../core/telemetry/telemetry.ts';
@@ -26,6 +27,12 @@ export function measuredJobsOf(
     problems: async () => {
       const { checks, problems = [] } = await withStores('telemetry', stores => healthOf(stores, clock));
       return checks.storage.status === 'down' ? ['storage_down'] : problems;
+    },
+    declaredSchedules: async () => {
+      const executors = await withStores('telemetry', ({ jobs }) =>
+        withTimeout(5000, 'The database did not respond.', () => jobs.executors({ onlyActive: true })),
+      );
+      return executors.flatMap(({ schedules = [] }) => schedules);
     },
     heldMessageKeys: () => withStores('telemetry', async ({ inbox }) => (await heldMessageKeys(inbox, clock)).keys),
     onMessaging: listener => void messaging.subscribe(() => listener(messaging.isActive, messaging.consumers)),

@@ -34,6 +34,8 @@ export interface MeasuredJobs {
   heldKeys(): Promise<readonly HeldKey[]>;
   /** The problem codes of `health()`, or `storage_down` if the database doesn't respond. */
   problems(): Promise<readonly string[]>;
+  /** The ids of the schedules that active executors declare with `@HandleJob`. */
+  declaredSchedules(): Promise<readonly string[]>;
   /** The keys of `inbox.heldKeys()`. */
   heldMessageKeys(): Promise<readonly HeldMessageKey[]>;
   /**
