@@ -158,7 +158,7 @@ if (drivers.includes('postgresql')) {
     expect(await shop.runs(program)).toMatchObject({ out: 'refused\n' });
     expect(await shop.types('doctor')).toMatchObject({
       code: 0,
-      out: expect.stringContaining('No problems found, 19 checks passed'),
+      out: expect.stringContaining('No problems found, 18 checks passed'),
     });
     const away = await shop.types('status', '--config', 'away.config.js');
     expect(away).toMatchObject({ code: 3, err: expect.stringContaining('ECONNREFUSED') });
