@@ -113,6 +113,7 @@ groups:
         expr: |
           max by (messaging_mikro_orm_jobs_schedule) (max_over_time(mikro_orm_jobs_schedule_declared[1d])) == 1
           unless on (messaging_mikro_orm_jobs_schedule) mikro_orm_jobs_schedule_declared == 1
+          and on () max(mikro_orm_jobs_up) == 1
         for: 10m
         labels:
           severity: critical

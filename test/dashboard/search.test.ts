@@ -340,7 +340,7 @@ forEachDriver(driver => {
         await failJob(on, job(id, {}, { subject: `cart:${id}` }), { error: `Error: cart ${id} is empty` });
       }
 
-      expect(idsIn(await search('ORD-42'))).toEqual(['42']);
+      expect(idsIn(await search('ord-42'))).toEqual(['42']);
       expect(idsIn(await search('cart 7'))).toEqual(['7']);
     });
 

@@ -63,6 +63,22 @@ forEachDriver(driver => {
     return work().finally(() => execute('alter table moved_inbox rename to durable_inbox_message'));
   }
 
+  test.each([
+    ['failing', Error],
+    ['dead-lettered', PermanentError],
+  ])('the stored error of a %s message has none of its secrets, and keeps its classes', async (_, kind) => {
+    const content = '{"user":"ann","password":"hunter2x","token":"Error","auth":{"type":"apiKey"}}';
+    const error = new kind('login of ann with hunter2x failed', { cause: new Error('GET /a?apiKey=ours hunter2x') });
+
+    const consumed = await world.unitOfWork.consume(aMessage({ content }), 'billing', throwing(error));
+
+    const [row] = (await execute('select last_error from durable_inbox_message')) as Array<{ last_error: string }>;
+    expect(row!.last_error).toContain(`${kind.name}: login of ann with ‹hidden› failed`);
+    expect(row!.last_error).toContain('\ncaused by: Error: GET /a?');
+    expect(row!.last_error).not.toMatch(/hunter2x|=ours/);
+    expect(consumed).toMatchObject({ error });
+  });
+
   describe('an expired lease', () => {
     test('counts as a failure, but the first one never dead-letters a message', async () => {
       world = await refresh(world, { maxFailures: 0 });

@@ -96,14 +96,19 @@ const maxSearchedContent = 1_000_000;
 
 /**
  * Masks a message's secrets in its error before that is stored. The content of a failing message stays in its broker, so
- * no page could find them later. The error keeps its class, by which consumers recognize it.
+ * no page could find them later. The error keeps its classes, by which consumers recognize it.
  */
 export function withoutSecretsOf(content: string, error: string): string {
   if (content.length > maxSearchedContent || !isJson(content)) return error;
 
-  const values = [...new Set(redacted(content, 'secrets').secrets.flatMap(spellingsOf))].slice(0, maxValues);
-  const start = /^\w*Error: /.exec(error)?.[0].length ?? 0;
-  return error.slice(0, start) + withMasks(error.slice(start), quotedValues(error.slice(start), values));
+  const { secrets } = redacted(content, 'secrets');
+  if (secrets.length === 0) return error;
+
+  // All rules apply at once, because a masked value may be the label that marks another secret, as `Bearer` does.
+  const redact = createRedactor({ redact: 'secrets' }, secrets);
+  const parts = error.split(/((?:^|\ncaused by: )\w*Error: )/);
+
+  return parts.map((part, index) => (index % 2 === 1 ? part : redact(part))).join('');
 }
 
 /** Removes ANSI color codes, raw or escaped, which would separate a key from its value. */

@@ -95,8 +95,8 @@
   }
 
   function rowsIn(region) {
-    const keyOf = link => link.closest('table').tHead.textContent + targetOf(link);
-    return new Map(find('td.main a', region).map(link => [keyOf(link), link.closest('tr')]));
+    const keyOf = row => row.closest('table').tHead.textContent + find('td.main a', row).map(targetOf).join();
+    return new Map(find('tr:has(td.main a)', region).map(row => [keyOf(row), row]));
   }
 
   /** Returns the pairs that it has left as they were. */

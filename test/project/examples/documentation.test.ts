@@ -14,7 +14,7 @@ afterEach(() => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-/** Pages that have their own test, or whose first sample needs a server or a package that isn't installed here. */
+/** Pages that have their own test, or whose first sample needs a server, a missing package or the reader's own class. */
 const notRunHere = [
   'README.md',
   'docs/tutorial.md',
@@ -29,6 +29,7 @@ const notRunHere = [
   'docs/prometheus.md',
   'docs/reference/kafka.md',
   'docs/reference/nestjs.md',
+  'docs/reference/testing.md',
   'docs/scaling.md',
   'docs/tables.md',
   'docs/webhooks.md',

@@ -12,7 +12,8 @@ export function hasOtherSubject({ id, subject = '' }: ShownJob, text: string): b
 
   const isOtherId = hasSubjectForm(text) && isSameNoun && subject.slice(idStart) !== text.slice(idStart);
   // A subject needs no colon: `ORD-421` isn't `ORD-42` either.
-  const isLongerNumber = subject.startsWith(text) && /^\d\d/.test(subject.slice(text.length - 1));
+  const isLongerNumber =
+    subject.toLowerCase().startsWith(text.toLowerCase()) && /^\d\d/.test(subject.slice(text.length - 1));
 
   return id !== text && (isOtherId || isLongerNumber);
 }
