@@ -79,6 +79,18 @@ forEachDriver(driver => {
     expect(consumed).toMatchObject({ error });
   });
 
+  test.each([
+    ['The push service answered 503', 'Error: The push service answered 503'],
+    ['device-qx7z is unknown', 'Error: ‹hidden› is unknown'],
+  ])('a message with thousands of secrets keeps its error %j', async (text, stored) => {
+    const content = JSON.stringify({ tokens: Array.from({ length: 3000 }, (_, index) => `device-qx${index}z`) });
+
+    await world.unitOfWork.consume(aMessage({ content }), 'billing', throwing(new Error(text)));
+
+    const [row] = (await execute('select last_error from durable_inbox_message')) as Array<{ last_error: string }>;
+    expect(row!.last_error.split('\n')[0]).toBe(stored);
+  });
+
   describe('an expired lease', () => {
     test('counts as a failure, but the first one never dead-letters a message', async () => {
       world = await refresh(world, { maxFailures: 0 });

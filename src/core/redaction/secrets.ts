@@ -96,19 +96,21 @@ const maxSearchedContent = 1_000_000;
 
 /**
  * Masks a message's secrets in its error before that is stored. The content of a failing message stays in its broker, so
- * no page could find them later. The error keeps its classes, by which consumers recognize it.
+ * no page could find them later. An error that quotes none is unchanged, and any other keeps its classes, by which
+ * consumers recognize it.
  */
 export function withoutSecretsOf(content: string, error: string): string {
   if (content.length > maxSearchedContent || !isJson(content)) return error;
 
-  const { secrets } = redacted(content, 'secrets');
-  if (secrets.length === 0) return error;
+  const values = new Set(redacted(content, 'secrets').secrets.flatMap(spellingsOf));
+  const quoted = [...values].filter(value => quotedValues(error, [value]).length > 0);
+  if (quoted.length === 0) return error;
 
   // All rules apply at once, because a masked value may be the label that marks another secret, as `Bearer` does.
-  const redact = createRedactor({ redact: 'secrets' }, secrets);
+  const redact = createRedactor({ redact: 'secrets' }, [JSON.stringify(quoted)]);
   const parts = error.split(/((?:^|\ncaused by: )\w*Error: )/);
 
-  return parts.map((part, index) => (index % 2 === 1 ? part : redact(part))).join('');
+  return parts.map((part, index) => (index % 2 === 1 || part === '' ? part : redact(part))).join('');
 }
 
 /** Removes ANSI color codes, raw or escaped, which would separate a key from its value. */
