@@ -82,6 +82,7 @@ forEachDriver(driver => {
   test.each([
     ['The push service answered 503', 'Error: The push service answered 503'],
     ['device-qx7z is unknown', 'Error: ‹hidden› is unknown'],
+    ['dev\u001b[7mice\u001b[27m-qx7z is unknown', 'Error: ‹hidden› is unknown'],
   ])('a message with thousands of secrets keeps its error %j', async (text, stored) => {
     const content = JSON.stringify({ tokens: Array.from({ length: 3000 }, (_, index) => `device-qx${index}z`) });
 

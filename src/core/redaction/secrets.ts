@@ -102,8 +102,14 @@ const maxSearchedContent = 1_000_000;
 export function withoutSecretsOf(content: string, error: string): string {
   if (content.length > maxSearchedContent || !isJson(content)) return error;
 
-  const values = new Set(redacted(content, 'secrets').secrets.flatMap(spellingsOf));
-  const quoted = [...values].filter(value => quotedValues(error, [value]).length > 0);
+  const values = new Set(redacted(content, 'secrets').secrets.flatMap(spellingsOf).map(withoutColors));
+  const text = withoutColors(error);
+  const isQuoted = (value: string) => value !== '' && quotedValues(text, [value]).length > 0;
+  const quoted = values
+    .values()
+    .filter(isQuoted)
+    .take(maxValues + 1)
+    .toArray();
   if (quoted.length === 0) return error;
 
   // All rules apply at once, because a masked value may be the label that marks another secret, as `Bearer` does.
