@@ -4,6 +4,8 @@ import { defineJob, type Jobs } from '../../src/index.ts';
 /** Markup, script, quotes, template braces, a direction override, and a long word. */
 export const hostile = `"><img src=x onerror=alert(1)><script>alert(2)</script>'{{7*7}}\${7*7} javascript:alert(3) \u202Eevil\u202C </textarea> ${'w'.repeat(8192)}`;
 const shorter = hostile.slice(0, 120);
+/** A job's id has only printable ASCII characters. */
+const id = shorter.replace(/[^!-~]/g, '/');
 
 interface Column {
   readonly name: string;
@@ -18,7 +20,7 @@ const documents: Readonly<Record<string, unknown>> = {
   payload_override: { text: hostile },
   'durable_job.result': { [hostile]: hostile },
   dedupe: { key: shorter, while: 'waiting', replace: false, maxDelayMs: null },
-  failure: { id: shorter, name: shorter, state: 'failed', reason: 'timeout', message: hostile },
+  failure: { id, name: shorter, state: 'failed', reason: 'timeout', message: hostile },
   details: { reason: hostile, [shorter]: hostile },
   'durable_job.metadata': { [shorter]: hostile, orderId: hostile },
   'durable_executor.metadata': { definitions: [{ name: hostile, version: shorter }], queues: [hostile], concurrency: 2 },
@@ -27,7 +29,6 @@ const documents: Readonly<Record<string, unknown>> = {
 /** Writes the text to every text column of every table. Scopes and ids get it when the jobs are created. */
 export async function fillWithHostileText(jobs: Jobs, { em }: Pick<MikroORM, 'em'>): Promise<void> {
   const attack = defineJob<unknown>()({ name: 'attack' });
-  const id = shorter.replace(/[^!-~]/g, '/');
   const first = attack.create({}, { id: `1${id}`, scope: shorter });
   await jobs.submit([first, attack.create({}, { id: `2${id}`, scope: shorter, after: [first] })]);
 
