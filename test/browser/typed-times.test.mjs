@@ -47,6 +47,10 @@ test('an auto-refresh keeps the dead letters and their filter', options, async t
     await addDeadLetter('1530');
     await page.clock.runFor(5000);
 
+    const refresh = page.getByRole('link', { name: 'Page changed · Refresh' });
+    await refresh.waitFor();
+    assert.deepEqual(await listedIn(page), ['at-1430', 'at-1330']);
+    await refresh.click();
     await page.locator('a[href*="id=at-1530"]').first().waitFor();
     assert.deepEqual(await listedIn(page), ['at-1530', 'at-1430', 'at-1330']);
     assert.equal(await page.locator('a[href*="opened="]').count(), 0);
@@ -55,7 +59,7 @@ test('an auto-refresh keeps the dead letters and their filter', options, async t
 
 test('a selection survives an auto-refresh that replaces its table', options, async t => {
   const { address, jobs } = await openEmptySite(t);
-  await jobs.submit(note.create({}, { id: 'first' }));
+  await jobs.submit(['first', 'second'].map(id => note.create({}, { id })));
 
   await visit(address, async (page, open) => {
     await page.route(/page=jobs/, async route => {
@@ -67,12 +71,12 @@ test('a selection survives an auto-refresh that replaces its table', options, as
     await open('page=jobs');
     assert.match(page.url(), /view=all/);
     const all = page.getByLabel('Select all on this page');
-    await all.check();
-    await all.blur();
-    await jobs.submit(note.create({}, { id: 'second' }));
+    await page.getByLabel('Select first').check();
+    await page.getByLabel('Select first').blur();
+    await page.locator('.selection table').evaluate(table => table.classList.add('before'));
     await page.clock.runFor(5000);
 
-    await page.getByLabel('Select second').waitFor();
+    await page.locator('table.before').waitFor({ state: 'detached' });
     assert.ok(await page.getByLabel('Select first').isChecked());
     assert.equal(await page.locator('[data-count]').textContent(), '1 selected:');
     assert.ok(!(await all.isChecked()));

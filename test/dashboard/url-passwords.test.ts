@@ -171,15 +171,24 @@ describe('of a job', () => {
     await on.jobs.submit(sync.create({ url }, fields));
 
     expect(JSON.parse((await new Operator(on).types('list', '--json')).out)).toMatchObject({
-      jobs: [{ subject: 'password-reset:‹hidden›', dedupe: { key: 'token:‹hidden›' }, metadata: { url: '‹hidden›' } }],
+      jobs: [
+        {
+          subject: 'password-reset:‹hidden›',
+          dedupe: { key: 'token:‹hidden›' },
+          metadata: { url: 'postgres://app:‹hidden›@db/shop' },
+        },
+      ],
     });
   });
 
-  test('a search does not find the password', async () => {
+  test('a search finds no part of the password, but a whole subject or metadata value', async () => {
     await failJob(on, sync.create({ url }, { id: 'a', subject: url, metadata: { url } }), { error: `Error: ${url}` });
 
-    for (const text of ['QXZJ', 'app:Q', 'J@db', url, `url=${url}`, '"url": "postgres://app:Q']) {
+    for (const text of ['QXZJ', 'app:Q', 'J@db', '"url": "postgres://app:Q']) {
       expect([text, idsIn(await visitor.get({ page: 'jobs', text }))]).toEqual([text, []]);
+    }
+    for (const text of [url, `url=${url}`]) {
+      expect([text, idsIn(await visitor.get({ page: 'jobs', text }))]).toEqual([text, ['a']]);
     }
     expect(textOf((await visitor.get({ page: 'jobs', text: 'url' })).text)).not.toContain('QXZJ');
   });
