@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { MariaDbDriver } from '@mikro-orm/mariadb';
 import { MySqlDriver } from '@mikro-orm/mysql';
+import { shownTo } from '../../src/admin/operator/shown/shown-to.ts';
 import type { Invocation } from '../../src/cli/commands/command.ts';
 import { mysqlPrivileges, mysqlTables, storage, supportedServer } from '../../src/cli/doctor/mysql.ts';
 import { jobEntities, Jobs } from '../../src/index.ts';
@@ -14,7 +15,11 @@ describe.each(drivers.filter(isMysql))('on %s', driver => {
   let tenant: TestOrm;
   const server = () => ({ driver: driver === 'mysql' ? MySqlDriver : MariaDbDriver, clientUrl: mysqlUrl(driver) });
   const ofShop = (options: object = {}) => ({ ...server(), dbName: dbNameOf(shop), ...options });
-  const invocationWith = async (options: object) => (await connectWith(ofShop(options))) as unknown as Invocation;
+  const invocationWith = async (options: object) => {
+    const connected = await connectWith(ofShop(options));
+    const reader = { redact: 'secrets', scopes: 'all', mayReadPayloads: true, mayReadMessages: true } as const;
+    return { ...connected, shown: shownTo(reader, connected.jobs) } as unknown as Invocation;
+  };
 
   beforeAll(async () => {
     shop = await createOrm(driver, jobEntities);
