@@ -61,6 +61,7 @@ const slow = without(
       'unit-of-work/dead-letter-order',
       // These have tests on PostgreSQL only.
       'adapter/(lost-connections|staging/notify-with-commit|tables/tenants|time-limited)',
+      'adapter/shared-round-trips/',
       'entities/tenants',
       'features/steps/cancel-privileges',
       'unit-of-work/lost-connection',
@@ -107,6 +108,7 @@ const onlyOn = {
   ),
   postgresql: filesAt(
     'adapter/(continuations/continuations|joined-contexts|store/races|transaction-boundary)',
+    'adapter/shared-round-trips/',
     'admin/subjects',
     'brokers/(dead-letters|held-keys|replays)',
     'features/combinations/',
@@ -128,7 +130,8 @@ const onlyOn = {
 
 /** What runs on MikroORM at all. */
 const ofMikroOrm = filesAt(
-  '(adapter|admin|entities|executor|features|migrations|opentelemetry|relay|testing|unit-of-work)/',
+  'adapter/(?!shared-round-trips/).+', // MikroORM 6 shares none
+  '(admin|entities|executor|features|migrations|opentelemetry|relay|testing|unit-of-work)/',
   'faults/(hostile|outages|processes)/',
   'brokers/(dead-letters|replays)',
   'cli/(configuration|doctor|read-commands)',
