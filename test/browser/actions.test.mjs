@@ -6,6 +6,7 @@ import { actionRules } from '../../src/dashboard/access/access.ts';
 import { until } from '../support/until.ts';
 import { cases } from './action-cases.mjs';
 import { openEmptySite } from './empty-site.ts';
+import { settled, stopAnimations } from './layout.mjs';
 import { looksIn, stopClock } from './looks.mjs';
 import { options, visit } from './visit.mjs';
 
@@ -69,6 +70,7 @@ async function run(t, { changes = ['row-c'], notice = /row-c/, ...given }, misha
 /** The second click comes before the first response, however busy the machine is, and a third on the next page. */
 async function doubleClick({ page, steps, network, expectChange }) {
   const place = await reachLast(page, steps);
+  await stopAnimations(page);
 
   await expectChange(async () => {
     network.awaited = network.posts + 2;
@@ -78,9 +80,9 @@ async function doubleClick({ page, steps, network, expectChange }) {
     await page.mouse.up({ clickCount: 2 });
     await resultOn(page);
 
-    await page.evaluate(() => addEventListener('click', event => (window.isIgnored = event.defaultPrevented)));
+    await page.evaluate(() => addEventListener('click', ({ target }) => (window.clicked = target)));
     await page.mouse.click(...place);
-    assert.equal(await page.evaluate(() => window.isIgnored), true);
+    assert.equal(await page.evaluate(() => window.clicked.closest('a, button, summary, label, input')), null);
   });
 }
 
@@ -144,9 +146,7 @@ async function arrival(page, { leadsTo }) {
   if (leadsTo === undefined) return;
 
   await leadsTo(page).waitFor({ state: 'attached' });
-  await page.waitForLoadState();
-  // The operator reads the preview, so the next click isn't the second of a double click.
-  await page.clock.runFor(1000);
+  await settled(page);
 }
 
 async function placeOf(page, { click }) {

@@ -33,7 +33,7 @@ const byPointer = { press: element => element.click(), write: (element, text) =>
 const byKeyboard = {
   press: async element => {
     await tabTo(element);
-    await element.page().keyboard.press('Enter');
+    await pressEnter(element.page());
   },
   write: async (element, text) => {
     await tabTo(element);
@@ -41,6 +41,11 @@ const byKeyboard = {
     await element.page().keyboard.insertText(text);
   },
 };
+
+/** Unlike `page.keyboard`, a locator waits for the navigation, so that the next step can't act on the old page. */
+function pressEnter(page) {
+  return page.locator(':focus').press('Enter');
+}
 
 async function tabTo(element) {
   await element.waitFor();
@@ -66,7 +71,7 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
   flow('a failed job is found and runs again', async (page, open) => {
     await open('');
     await write(page.getByRole('searchbox'), `order-${again}:receipt`);
-    await page.keyboard.press('Enter');
+    await pressEnter(page);
     await page.getByText('was cancelled because it depends on').waitFor();
     await press(page.getByRole('link', { name: `order-${again}:charge` }).first());
     await press(page.locator('summary', { hasText: 'Retry' }));
@@ -78,7 +83,7 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
   flow("an order's failing message is found", async (page, open) => {
     await open('');
     await write(page.getByRole('searchbox'), 'order 42');
-    await page.keyboard.press('Enter');
+    await pressEnter(page);
     await press(
       page.getByRole('row').filter({ hasText: 'no account for CHF' }).getByRole('link', { name: '0197f3c2' }),
     );
@@ -93,6 +98,7 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     const text = (await payload.inputValue()).replace(`"${edited}"`, `"</textarea>\\u0000 \\"  ${way}"`);
     await write(payload, text);
     await press(page.getByRole('button', { name: 'Save and retry' }));
+    await page.locator('main > .notice.good').waitFor();
     await page.getByText('edited').first().waitFor();
     await open(`page=edit&scope=&id=order-${edited}:charge`);
     assert.equal(await payload.inputValue(), text);
@@ -158,7 +164,7 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
   flow('a limit key is looked up, overridden, paused and reset', async (page, open) => {
     await open('page=limits');
     await write(page.getByRole('textbox', { name: 'Limit key' }), `supplier:${index}`);
-    await page.keyboard.press('Enter');
+    await pressEnter(page);
     await page.getByText('not full, paused or overridden').waitFor();
 
     await press(page.locator('summary', { hasText: 'Set limits' }));
@@ -169,8 +175,6 @@ Object.entries(ways).forEach(([way, [{ press, write }, context]], index) => {
     await page.getByText('The key is paused.').waitFor();
     await fits(page, 'the key');
 
-    // Resume is where Pause was, so an immediate click would count as the second of a double click.
-    await page.reload();
     await press(page.getByRole('button', { name: 'Resume' }));
     await page.getByText('The key was resumed.').waitFor();
     await press(page.locator('summary', { hasText: 'Set limits' }));

@@ -9,16 +9,19 @@ export async function fits(page, name) {
   assert.ok(needed <= there, `${name} scrolls sideways: ${needed} of ${there}`);
 }
 
-/** Waits until the buttons of a page that an action has opened accept clicks. */
-export function settled(page) {
-  return page.evaluate(() =>
-    Promise.all(
-      document
-        .querySelector('main')
-        .getAnimations()
-        .map(each => each.finished),
-    ),
-  );
+/** Waits until every control accepts clicks. A locator's `click()` does that by itself, but `page.mouse` doesn't. */
+export async function settled(page) {
+  await page.waitForLoadState();
+  await page.locator('main').evaluate(main => Promise.all(main.getAnimations().map(each => each.finished)));
+}
+
+/** Keeps the pages that follow from settling, until the returned function is called. */
+export async function stopAnimations(page) {
+  const session = await page.context().newCDPSession(page);
+  await session.send('Animation.enable');
+  await session.send('Animation.setPlaybackRate', { playbackRate: 0 });
+
+  return () => session.send('Animation.setPlaybackRate', { playbackRate: 1 });
 }
 
 /** Checks all of axe's rules, or the named ones. */

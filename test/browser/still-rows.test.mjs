@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { fail, note, openEmptySite, start } from './empty-site.ts';
-import { settled } from './layout.mjs';
+import { settled, stopAnimations } from './layout.mjs';
 import { looksIn, stopClock } from './looks.mjs';
 import { add, approveTwice, runWorkflows } from './rows.mjs';
 import { options, visit } from './visit.mjs';
@@ -182,7 +182,6 @@ still('Back restores no value into the next wait, and a repeat sends nothing', a
 
   await page.goBack();
   await page.reload();
-  await page.clock.runFor(1000);
   await send();
   assert.equal((await site.jobs.get('a')).state, 'succeeded');
 });
@@ -200,42 +199,65 @@ still('Back ticks no other row', async ({ site, page, open }) => {
   assert.equal(await page.locator('td.pick :checked').count(), 0);
 });
 
-still('the next page ignores a click at the same place for a second', async ({ site, page, open }) => {
+still('the next page ignores a click at the same place only while it is dimmed', async ({ site, page, open }) => {
   await add.queue(site, 'a');
   await open('page=queues');
+  const resumeAnimations = await stopAnimations(page);
   const place = await centerOf(buttonOf(page, 'a', 'Pause'));
   await page.mouse.click(...place);
-  await page.locator('main > .notice').waitFor();
-  await settled(page);
-  await page.evaluate(() => addEventListener('submit', () => (window.isSubmitted = true)));
 
-  await page.mouse.click(...place);
-  assert.equal(await page.evaluate(() => window.isSubmitted), undefined);
+  await expectIgnored(page, place, buttonOf(page, 'a', 'Resume'));
   assert.deepEqual(await pausedQueues(site), ['a']);
 
-  await page.clock.runFor(1000);
+  await resumeAnimations();
+  await settled(page);
   await page.mouse.click(...place);
   await buttonOf(page, 'a', 'Pause').waitFor();
+});
+
+still('a double click on a link does not confirm the preview that it opens', async ({ site, page, open }) => {
+  await add.failedJob(site, 'a');
+  await open('page=bulk&do=bulk-retry&view=failed');
+  const confirm = page.getByRole('button', { name: 'Retry 1 job' });
+  const place = await centerOf(confirm);
+  await open('page=jobs&view=failed');
+  const resumeAnimations = await stopAnimations(page);
+  await page.getByRole('link', { name: 'Retry all' }).evaluate(moveTo, place);
+  await page.mouse.click(...place);
+
+  await expectIgnored(page, place, confirm);
+
+  await resumeAnimations();
+  await settled(page);
+  await page.mouse.click(...place);
+  await page.locator('main > .notice.good').waitFor();
+});
+
+still('a double click on an action does not follow a link of its result', async ({ site, page, open }) => {
+  await add.queue(site, 'a');
+  await open('page=queues');
+  const link = page.getByRole('link', { name: 'a', exact: true });
+  const place = await centerOf(link);
+  await stopAnimations(page);
+  await buttonOf(page, 'a', 'Pause').evaluate(moveTo, place);
+  await page.mouse.click(...place);
+  await buttonOf(page, 'a', 'Resume').waitFor();
+
+  await expectIgnored(page, place, link);
 });
 
 still('the result of an action dims its buttons and ignores the pointer at first', async ({ site, page, open }) => {
   for (const id of 'dcba') await add.refusedMessage(site, id);
   await open('page=messages&view=stopped');
-  const animations = await page.context().newCDPSession(page);
-  await animations.send('Animation.enable');
-  await animations.send('Animation.setPlaybackRate', { playbackRate: 0 });
+  const resumeAnimations = await stopAnimations(page);
   const place = await centerOf(buttonOf(page, 'b', 'Resend'));
   await buttonOf(page, 'a', 'Resend').click();
   await page.locator('main > .notice').waitFor();
-  await page.evaluate(() => addEventListener('submit', () => (window.isSubmitted = true)));
   assert.deepEqual(await centerOf(buttonOf(page, 'c', 'Resend')), place);
 
-  await page.mouse.click(...place);
+  await expectIgnored(page, place, buttonOf(page, 'c', 'Resend'));
 
-  assert.equal(await page.evaluate(() => window.isSubmitted), undefined);
-  assert.equal(await buttonOf(page, 'c', 'Resend').evaluate(button => getComputedStyle(button).opacity), '0.4');
-  await animations.send('Animation.setPlaybackRate', { playbackRate: 1 });
-  await page.clock.runFor(1000);
+  await resumeAnimations();
   await buttonOf(page, 'b', 'Resend').click();
   await page.getByText('Message b:').waitFor();
 });
@@ -313,7 +335,6 @@ still('the counts of the other rows go on while a new row waits', async ({ site,
 
 still('after Back, a link to the same page makes its forms new requests', async ({ site, page, open }) => {
   const pause = async () => {
-    await page.clock.runFor(1000);
     await buttonOf(page, 'a', 'Pause').click();
     await page.locator('main > .notice').waitFor();
   };
@@ -374,6 +395,22 @@ function buttonOf(page, id, name) {
 async function centerOf(locator) {
   const { x, y, width, height } = await locator.boundingBox();
   return [x + width / 2, y + height / 2];
+}
+
+/** Runs in the page. Which controls of two pages share a place depends on the window and the fonts. */
+function moveTo(control, [x, y]) {
+  Object.assign(control.style, { position: 'fixed', zIndex: 9, left: `${x - 8}px`, top: `${y - 8}px` });
+}
+
+async function expectIgnored(page, place, control) {
+  await control.waitFor();
+  await page.waitForLoadState();
+  await control.evaluate(it => it.addEventListener('click', () => (window.isClicked = true)));
+
+  await page.mouse.click(...place);
+
+  assert.equal(await page.evaluate(() => window.isClicked), undefined);
+  assert.equal(await control.evaluate(it => getComputedStyle(it).opacity), '0.4');
 }
 
 function isOutdated(page) {

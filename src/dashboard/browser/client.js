@@ -342,6 +342,7 @@
     history.replaceState(navigationType === 'back_forward' ? history.state : null, '', url);
     addRefreshLink();
     if (resultNotice() && openingClick?.title === document.title) scrollTo(0, openingClick.scrollY);
+    if (openingClick !== null && navigationType === 'navigate') markControlsNear(openingClick);
   });
 
   // Repeated requests
@@ -355,9 +356,6 @@
     else history.replaceState({ request: formData.get('request') }, '');
   });
 
-  const loadedAt = Date.now();
-  const doubleClickMs = 1000;
-
   /** Stores a click for the next page, and returns the one before it. Null if the browser blocks storage. */
   function exchangeLastClick(click) {
     try {
@@ -369,26 +367,26 @@
     }
   }
 
-  // The second click of a slow double click arrives on the next page, which may have Resume where Pause was.
+  const postButtons = '[method=post] button';
   const openingClick = exchangeLastClick(null);
-  addEventListener(
-    'click',
-    event => {
-      // The keyboard's clicks have no count.
-      if (event.detail === 0) return;
-      const acts = event.target.closest('[method=post] button') !== null;
-      const click = { x: event.clientX, y: event.clientY, acts, title: document.title, scrollY };
-      const isEarly = openingClick !== null && navigationType === 'navigate' && Date.now() - loadedAt < doubleClickMs;
-      const isSecond = isEarly && Math.hypot(click.x - openingClick.x, click.y - openingClick.y) < 12;
-      if (isSecond && (acts || openingClick.acts)) {
-        event.preventDefault();
-        event.target.closest('.button')?.animate({ opacity: [0.4, 1] }, 300);
-      } else {
-        exchangeLastClick(click);
-      }
-    },
-    { capture: true },
-  );
+  addEventListener('click', ({ target, detail, x, y }) => {
+    // The keyboard's clicks have no count.
+    if (detail === 0) return;
+    exchangeLastClick({ x, y, acts: target.closest(postButtons) !== null, title: document.title, scrollY });
+  });
+
+  /**
+   * The second click of a slow double click arrives on the next page, which may have Resume where Pause was. The styles
+   * disable the marked controls during the `settle` animation, so a control ignores clicks only while it is dimmed.
+   */
+  function markControlsNear({ x, y, acts }) {
+    for (const control of find(acts ? 'main :is(a, button, summary, label, input)' : postButtons)) {
+      const { left, right, top, bottom } = control.getBoundingClientRect();
+      const distance = Math.max(left - x, x - right, top - y, y - bottom);
+      if (distance < 12 && control.checkVisibility()) control.dataset.nearClick = '';
+    }
+    find('main:has([data-near-click])')[0]?.classList.add('settling');
+  }
 
   document.addEventListener('submit', ({ target }) => {
     if (target.method !== 'get') return;
