@@ -237,7 +237,9 @@ async function pageOfMembers(
 
   const far = await store.searchBriefly(filter, { ...request, examine, limit: maxCount, listed: limit + 1 });
   // With one job more than fits on the page, the store returns the position of the next page.
-  const wanted = far.jobs.filter(isMember).slice(0, limit + 1);
+  // The filter is lazy, because `isMember` computes the pattern of each error.
+  const members = far.jobs.values().filter(isMember);
+  const wanted = members.take(limit + 1).toArray();
   const keys = new Set(wanted.map(keyOf));
   const page = await store.search({ ...filter, ids: wanted.map(({ id }) => id) }, { ...request, examine: Infinity });
   const jobs = page.jobs.filter(job => keys.has(keyOf(job)) && isMember(job));
