@@ -12,6 +12,7 @@ import { createOrm, dropOrm, forEachDriver, type Driver } from '../../support/or
 type Hook = () => unknown;
 interface Hooks {
   before?: Hook;
+  inTransaction?: Hook;
   beforeCommit?: Hook;
   afterCommit?: Hook;
 }
@@ -42,10 +43,11 @@ async function open(driver: Driver) {
 
   const handlers = [receipt, report].map(definition =>
     jobs.handler(definition, async job => {
-      const { before, beforeCommit, afterCommit } = allHooks[job.payload.hooks]!;
+      const { before, inTransaction, beforeCommit, afterCommit } = allHooks[job.payload.hooks]!;
       seen.mostHandlers = Math.max(seen.mostHandlers, ++seen.handlers);
       await before?.();
       await job.transactional(async em => {
+        await inTransaction?.();
         em.getEventManager().registerSubscriber({ beforeTransactionCommit: async () => void (await beforeCommit?.()) });
       });
       await afterCommit?.();
@@ -56,7 +58,7 @@ async function open(driver: Driver) {
   const gates: Array<() => void> = [];
 
   return {
-    ...{ jobs, clock, log, seen, consume, count },
+    ...{ orm, jobs, clock, log, seen, consume, count },
 
     /** A hook that counts its callers, and holds them until the test opens it. */
     gate() {
@@ -97,14 +99,14 @@ forEachDriver(driver => {
   if (driver === 'sqlite') return;
 
   describe("the callbacks' quarter of the connection budget", () => {
-    test('short jobs borrow it, and messages get it back as those jobs end', async () => {
+    test('short jobs borrow all but one connection of it, and messages get them back as those jobs end', async () => {
       const app = await open(driver);
       const [first, later, callbacks] = times(3, app.gate);
       await app.submit(receipt, 20, {}, 2);
-      await app.submit(receipt, 8, { before: first!.hold }, 1);
+      await app.submit(receipt, 7, { before: first!.hold }, 1);
       await app.submit(receipt, 20, { before: later!.hold });
       await app.start();
-      await app.expectRunning(first!, 8);
+      await app.expectRunning(first!, 7);
 
       const burst = times(10, () => app.consume(callbacks!.hold));
       await eventually(() => callbacks!.waiting === 1);
@@ -114,6 +116,24 @@ forEachDriver(driver => {
       await app.expectRunning(later!, 2);
       callbacks!.open();
       await Promise.all(burst);
+    });
+
+    test('borrowers, a message and a request can each hold a transaction, and read through a second connection', async () => {
+      const app = await open(driver);
+      const gate = app.gate();
+      const holdAndRead = async () => void [await gate.hold(), await app.orm.em.fork().execute('select 1')];
+      await app.submit(receipt, 20, {}, 1);
+      await app.submit(receipt, 8, { inTransaction: holdAndRead });
+      await app.start();
+      await app.expectRunning(gate, 7);
+
+      const others = [app.consume(holdAndRead), app.orm.em.fork().transactional(holdAndRead)];
+      await eventually(() => gate.waiting === 9);
+      gate.open();
+
+      await Promise.all(others);
+      await app.drained();
+      await app.expectOneAttemptEach();
     });
 
     test('a burst of messages gets its share beside a backlog of short jobs, which keeps moving', async () => {
