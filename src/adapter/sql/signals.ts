@@ -130,6 +130,6 @@ export function wakeJob(t: Tables, step: StepKey, now: Micros, currentRead = new
       scope_hash = ${step.scopeHash} and id = ${step.jobId} and (created_at = ${step.jobCreatedAt}) is true
       and (select s.state from ${t.step} s where ${hasStepKey(step)} ${currentRead}) = 'open'
     `,
-    returning: columnsOf('job', ['state', 'queue', 'name', 'version']),
+    returning: columnsOf('job', ['state', 'queue', 'name', 'version', 'priority']),
   });
 }

@@ -26,13 +26,20 @@ export function dueLanesOf(
   return mergedLanes(runs);
 }
 
-/**
- * The lanes for queued jobs whose priorities and due times are unknown. They span all time, so executors that serve them
- * poll, and never claim by the placeholder priority.
- */
-export function lanesToPollFor(jobs: ReadonlyArray<Pick<DueLane, 'queue' | 'name' | 'version'>>): NotifiedLane[] {
-  const unknown = { priority: 0, count: 1, since: earliestInstant, until: latestInstant };
-  return mergedLanes(jobs.map(({ queue, name, version }) => ({ queue, name, version, ...unknown })));
+/** The lanes for queued jobs whose due times are unknown. They span all time, so idle executors that serve them poll. */
+export function lanesToPollFor(
+  jobs: ReadonlyArray<Pick<DueLane, 'queue' | 'name' | 'version'> & { readonly priority: unknown }>,
+): NotifiedLane[] {
+  const unknown = { count: 1, since: earliestInstant, until: latestInstant };
+  return mergedLanes(
+    jobs.map(({ queue, name, version, priority }) => ({
+      queue,
+      name,
+      version,
+      priority: Number(priority),
+      ...unknown,
+    })),
+  );
 }
 
 /** Merges entries of the same lane: it sums their counts and spans their due times. */

@@ -66,7 +66,7 @@ function verdictsOf(t: Tables, candidates: Candidates, currentRead: Raw | undefi
 }
 
 const resolvedColumns = new Columns<Pick<ResolvedRow, 'state'>>('as state').and(
-  columnsOf('job', ['scope', 'name', 'version', 'queue', 'dedupe_hash', 'limit_key']),
+  columnsOf('job', ['scope', 'name', 'version', 'queue', 'priority', 'dedupe_hash', 'limit_key']),
 );
 
 async function moveTo(

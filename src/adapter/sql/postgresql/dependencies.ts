@@ -45,7 +45,7 @@ export function touchParents(t: Tables, children: readonly RowKey[]): Statement 
 }
 
 const resolvedColumns = columnsOf('job', [
-  'scope_hash', 'id', 'state', 'scope', 'name', 'version', 'queue', 'dedupe_hash', 'limit_key',
+  'scope_hash', 'id', 'state', 'scope', 'name', 'version', 'queue', 'priority', 'dedupe_hash', 'limit_key',
 ], 'j'); // prettier-ignore
 
 /**

@@ -8,7 +8,7 @@ import { columnsOf } from '../table-rows.ts';
 import type { Tables } from '../tables.ts';
 
 const resolvedColumns = columnsOf('job', [
-  'scope_hash', 'id', 'state', 'scope', 'name', 'version', 'queue', 'dedupe_hash', 'limit_key',
+  'scope_hash', 'id', 'state', 'scope', 'name', 'version', 'queue', 'priority', 'dedupe_hash', 'limit_key',
 ]); // prettier-ignore
 
 /**

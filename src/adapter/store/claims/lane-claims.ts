@@ -220,7 +220,7 @@ export class LimitedQueues {
   }
 
   /** Whether one of the lanes is in a queue that had a limit when it was last seen. */
-  includeAny(lanes: readonly DueLane[]): boolean {
+  includeAny(lanes: ReadonlyArray<Pick<Lane, 'queue'>>): boolean {
     return lanes.some(({ queue }) => this.#names.has(queue));
   }
 

@@ -1,4 +1,5 @@
 import type { Micros } from '../../../core/basics/clock.ts';
+import type { NotifiedLane } from '../../../core/contracts/claims.ts';
 import type { ClaimRequest } from '../../../core/contracts/job-store.ts';
 import type { LimitedDefinition } from '../../../core/contracts/limits.ts';
 import type { Limit } from '../../../core/job/limit.ts';
@@ -159,6 +160,42 @@ export function isRequestedBy({ lanes, polledFor }: LaneCache, { definitions, qu
   const served = queues === null ? null : new Set(queues);
   return lanes.every(lane => (served?.has(lane.queue) ?? true) && keys.has(definitionKeyText(lane)));
 }
+
+/** The notified lanes whose jobs may come before cached ones by priority, and that the cache's poll query asked for. */
+export function urgentAmong(notified: readonly NotifiedLane[], { lanes, polledFor }: LaneCache): NotifiedLane[] {
+  const { definitions, queues } = polledFor;
+  const lowest = lanes.at(-1)?.priority ?? Infinity;
+
+  return notified.filter(
+    lane =>
+      lane.priority > lowest &&
+      (queues?.includes(lane.queue) ?? true) &&
+      definitions.some(({ name, version }) => name === lane.name && version === lane.version),
+  );
+}
+
+/** Adds a notified lane of a queue without a concurrency limit. A claim's statement skips it if the queue is paused. */
+export function withLane(cache: LaneCache, { queue, name, version, priority, since = 0 }: NotifiedLane): LaneCache {
+  const known = cache.lanes.find(
+    lane => lane.priority === priority && lane.queue === queue && lane.name === name && lane.version === version,
+  );
+  if (known !== undefined && known.first.nextRunAt < since) {
+    return cache;
+  }
+
+  const added = { ...unrestricted, queue, name, version, priority, first: { nextRunAt: since, createdAt: 0 } };
+  const lanes = [...cache.lanes.filter(lane => lane !== known), added].sort(byFirstJob);
+  return { ...cache, lanes, begun: cache.begun + 1, from: null };
+}
+
+const unrestricted = {
+  isBlocked: false,
+  isCutoff: false,
+  isPaused: false,
+  hasConcurrencyLimit: false,
+  maxRunning: null,
+  running: 0,
+};
 
 /**
  * The lanes that are certain to contain the next `limit` jobs. Null if they exceed `maxLanes`, which calls for a new

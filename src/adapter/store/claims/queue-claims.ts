@@ -39,10 +39,11 @@ interface Served {
  * or limit keys is claimed alone, so that no job is `running` while another queue's statement waits for a lock.
  */
 export class QueueClaims {
+  /** By queue. */
+  readonly caches = new Map<string, LaneCache>();
   readonly #lanes: LaneClaims;
   readonly #limits: DefinedLimits;
   readonly #claimDue: ClaimDue;
-  readonly #caches = new Map<string, LaneCache>();
 
   constructor(lanes: LaneClaims, limits: DefinedLimits, claimDue: ClaimDue) {
     this.#lanes = lanes;
@@ -52,10 +53,12 @@ export class QueueClaims {
 
   /** @returns null if a poll is needed */
   async claimCached(request: QueueClaimRequest, now: Micros): Promise<ClaimAnswer | null> {
-    const served = { definitions: request.definitions, queues: null };
-    const caches = request.queues!.map(queue => this.#caches.get(queue));
+    const caches = request.queues!.map(queue => this.caches.get(queue));
     const isUsable = (cache?: LaneCache): cache is LaneCache =>
-      cache !== undefined && isFresh(cache, now) && isRequestedBy(cache, served);
+      cache !== undefined &&
+      isFresh(cache, now) &&
+      cache.lanes.length <= maxLanes &&
+      isRequestedBy(cache, { definitions: request.definitions, queues: cache.polledFor.queues });
     if (request.limit < 1 || !caches.every(isUsable)) {
       return null;
     }
@@ -87,7 +90,6 @@ export class QueueClaims {
   }
 
   #polled(request: QueueClaimRequest, seen: readonly PolledLane[], now: Micros, expiry: Micros): void {
-    const polledFor = { definitions: request.definitions, queues: null };
     const byQueue = new Map(request.queues!.map(queue => [queue, [] as PolledLane[]]));
     seen.forEach(lane => byQueue.get(lane.queue)!.push(lane));
 
@@ -95,9 +97,10 @@ export class QueueClaims {
       const all = byQueue.get(queue)!;
       const lanes = dueInOrder(all.filter(hasCapacity), now, Math.min(request.limit, slots));
       const nextDueAt = earliest(all.filter(({ first }) => first.nextRunAt > now)) ?? expiry;
+      const polledFor = { definitions: request.definitions, queues: [queue] };
       const isComplete = all.length <= maxLanes && all.every(lane => hasCapacity(lane) && !lane.isCutoff);
       const until = isComplete ? Math.min(expiry, nextDueAt) : now;
-      this.#caches.set(queue, { lanes, begun: 0, from: null, isHeldBack: false, since: now, until, polledFor });
+      this.caches.set(queue, { lanes, begun: 0, from: null, isHeldBack: false, since: now, until, polledFor });
     }
   }
 
@@ -140,7 +143,7 @@ export class QueueClaims {
     let laneCount = 0;
 
     for (const [queue, slots] of request.slotsByQueue!) {
-      const cache = this.#caches.get(queue)!;
+      const cache = this.caches.get(queue)!;
       if (cache.lanes.length === 0) {
         continue;
       }
@@ -169,8 +172,8 @@ export class QueueClaims {
   }
 
   #claimed({ queue, limit }: QueueShare, claimed: Claimed): void {
-    const cache = this.#caches.get(queue)!;
-    this.#caches.set(
+    const cache = this.caches.get(queue)!;
+    this.caches.set(
       queue,
       claimed.attempts.length === limit ? cacheAfter(cache, claimed) : { ...cache, until: cache.since },
     );
