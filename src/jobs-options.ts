@@ -47,7 +47,8 @@ export interface JobsOptions<Em extends EntityManager> {
   /**
    * Whether the most frequent statements are prepared on each connection. Requires MikroORM 7, or 6 with
    * PostgreSQL, and an ORM without a custom connection or `onQuery` hook. `true` also prepares them through a pooler,
-   * which must support prepared statements (PgBouncer with `max_prepared_statements`).
+   * which must support prepared statements (PgBouncer with `max_prepared_statements`). `false` also gives
+   * `BEGIN`, `COMMIT` and each write of the library's transactions a round trip of its own.
    * @default true, unless a pooler is detected
    */
   readonly preparedStatements?: boolean;

@@ -16,6 +16,8 @@ export interface ReceiptKeeperDependencies extends Pick<UnitOfWorkDependencies<n
  * A failed renewal is retried. The message is lost when a renewal reports that, or when the lease expires.
  */
 export class ReceiptKeeper {
+  /** The COMMIT is on its way, so a renewal may find the receipt processed. The transaction's own answer decides. */
+  isCommitting = false;
   readonly #dependencies: ReceiptKeeperDependencies;
   readonly #receipt: Receipt;
   readonly #controller: AbortController;
@@ -96,7 +98,9 @@ export class ReceiptKeeper {
   }
 
   #lose(): void {
-    if (this.#state === 'held') {
+    if (this.isCommitting) {
+      this.stop();
+    } else if (this.#state === 'held') {
       this.#state = 'lost';
       this.#controller.abort(new MessageLostError(this.#receipt.messageId, this.#receipt.consumer));
     }

@@ -121,6 +121,11 @@ export class OwnConnections {
     return this.#patchedClient !== undefined && this.#patchedClient === this.#openClient ? this.#setup : undefined;
   }
 
+  /** The result of `locate()`, if that needs no statement. */
+  knownLocation(tables: Tables): Tables | undefined {
+    return this.#located.get(this.#client)?.get(tables);
+  }
+
   /** Resolves schema-qualified table names. Caches the result once all tables exist. */
   async locate(tables: Tables, run: Run): Promise<Tables> {
     const known = this.#located.get(this.#client) ?? new Map<Tables, Tables>();

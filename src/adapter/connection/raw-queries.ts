@@ -2,7 +2,7 @@ import type { EntityManager } from '@mikro-orm/core';
 import type { Kysely, RawConnection } from '../drivers/kysely.ts';
 import type { Connection7, OrmConnection } from '../drivers/mikro-orm.ts';
 import type { PgClient, PgQuery } from '../drivers/pg.ts';
-import type { Statement } from '../sql/statement.ts';
+import type { Statement, Value } from '../sql/statement.ts';
 import { sendHidden } from './query-log.ts';
 
 export interface AcquireOptions {
@@ -76,4 +76,9 @@ export function sendQuery(
   connection.executeQuery({ sql: query, parameters: query.values ?? [] }).catch((error: Error) => {
     if (error.name !== 'TypeError' || !/destructure|\bcommand\b/.test(error.message)) onUnsent(error);
   });
+}
+
+/** A parameter in the text format of PostgreSQL's protocol. */
+export function toText(value: Value): string | null {
+  return value === null ? null : String(value);
 }

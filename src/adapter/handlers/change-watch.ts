@@ -6,6 +6,7 @@ import {
   type EventSubscriber,
   type TransactionEventArgs,
 } from '@mikro-orm/core';
+import { Attached } from '../../core/basics/short-lived.ts';
 import { permanentRefusal, type PermanentError } from '../../core/basics/handler-errors.ts';
 import { changedIn, isChanged, PendingChanges } from './pending-changes.ts';
 import { isLeftToOuter } from './shared-changes.ts';
@@ -13,11 +14,11 @@ import { observeTransactions } from '../patches/intercept-orm.ts';
 import { observeFlushes, type FlushObserver } from '../patches/observe-flushes.ts';
 import { entitiesOf, isNew, isStored } from '../transactions/state/entity-graph.ts';
 
-const watches = new WeakMap<EntityManager, ChangeWatch>();
+const watches = new Attached<EntityManager, ChangeWatch>();
 
 /** Call before a handler uses `em`, so that `unflushedRefusal()` can tell its own changes from the others. */
 export function watchChanges(em: EntityManager): void {
-  if (watches.has(em)) return;
+  if (watches.get(em)) return;
 
   const watch = new ChangeWatch(em);
   watches.set(em, watch);
@@ -182,7 +183,7 @@ const loadSubscriber: EventSubscriber = {
 };
 
 function transactionEnded({ em }: TransactionEventArgs, isRolledBack: boolean): void {
-  const watch = watches.get(em) ?? watches.get(em.config.get('context')(em.name)!);
+  const watch = watches.get(em) ?? watches.get(em.config.get('context')(em.name) ?? em);
   // The transaction of a flush is covered by `around()`.
   if (watch?.flushing !== null) return;
 

@@ -7,6 +7,7 @@ import {
   type EntityManager,
   type TransactionOptions,
 } from '@mikro-orm/core';
+import { Attached } from '../../core/basics/short-lived.ts';
 import { collectionsOf } from '../transactions/state/entity-graph.ts';
 import { ormConnectionOf, type OrmConnection } from '../drivers/mikro-orm.ts';
 
@@ -50,7 +51,7 @@ interface ProcessHooks {
 type TransactionObserver = (running: Promise<unknown>) => Promise<unknown>;
 
 let isPatched = false;
-const observers = new WeakMap<EntityManager, TransactionObserver>();
+const observers = new Attached<EntityManager, TransactionObserver>();
 const intercepted = new WeakSet<OrmConnection>();
 
 /** Acts once per process. */

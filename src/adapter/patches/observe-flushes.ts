@@ -35,21 +35,24 @@ export function observeFlushes(em: EntityManager, observer: FlushObserver): bool
   const unitOfWork = em.getUnitOfWork(false) as unknown as FlushMethods;
   const { doCommit, computeChangeSets, postCommitCleanup, clear } = unitOfWork;
   let isClearing = false;
-  unitOfWork.doCommit = (...args) => observer.around(() => doCommit.apply(unitOfWork, args));
-  unitOfWork.computeChangeSets = (...args) => {
-    computeChangeSets.apply(unitOfWork, args);
-    observer.computed();
-  };
-  unitOfWork.postCommitCleanup = (...args) => {
-    if (!isClearing) observer.idle();
-    postCommitCleanup.apply(unitOfWork, args);
-  };
-  unitOfWork.clear = (...args) => {
-    isClearing = true;
-    clear.apply(unitOfWork, args);
-    isClearing = false;
-    observer.cleared();
-  };
+  // Not assigned one by one, for the reason that `shortLived` gives.
+  Object.assign(unitOfWork, {
+    doCommit: (...args) => observer.around(() => doCommit.apply(unitOfWork, args)),
+    computeChangeSets(...args) {
+      computeChangeSets.apply(unitOfWork, args);
+      observer.computed();
+    },
+    postCommitCleanup(...args) {
+      if (!isClearing) observer.idle();
+      postCommitCleanup.apply(unitOfWork, args);
+    },
+    clear(...args) {
+      isClearing = true;
+      clear.apply(unitOfWork, args);
+      isClearing = false;
+      observer.cleared();
+    },
+  } satisfies FlushMethods);
 
   return true;
 }

@@ -1,6 +1,7 @@
 // The adapter's only file that replaces a `commit`, `rollback` or savepoint method of MikroORM, Kysely or knex. Each method
 // is wrapped once, and the transaction's record says which of the wrapper's steps apply.
 import type { EntityManager } from '@mikro-orm/core';
+import { shortLived } from '../../core/basics/short-lived.ts';
 import { TransactionEndedError } from '../../core/basics/errors.ts';
 import { isKnexTransaction, type KnexTransaction } from '../drivers/knex.ts';
 import type { KyselyCommand, KyselyTransaction } from '../drivers/kysely.ts';
@@ -74,7 +75,7 @@ function interceptKnex(record: TransactionRecord): void {
   const transaction = record.transaction as KnexTransaction;
   const commit = transaction.commit.bind(transaction);
   if (record.parent === undefined) {
-    transaction.commit = value => sendCommit(record, () => commit(value));
+    transaction.commit = shortLived(value => sendCommit(record, () => commit(value)));
     return;
   }
 
@@ -95,7 +96,9 @@ function interceptKysely(record: TransactionRecord): void {
   const wrap = (method: Method, wrapper: (record: TransactionRecord, send: Send, name: string) => Promise<unknown>) => {
     const command = transaction[method]?.bind(transaction);
     if (command !== undefined) {
-      transaction[method] = name => ({ execute: () => wrapper(record, () => command(name).execute(), name) });
+      transaction[method] = shortLived((name: string) => ({
+        execute: () => wrapper(record, () => command(name).execute(), name),
+      }));
     }
   };
 
@@ -175,6 +178,8 @@ async function sendOwnCommit(boundary: Boundary, commit: Send): Promise<unknown>
   try {
     if (boundary.contexts !== undefined) await boundary.contexts.leave();
     boundary.isCommitting = true;
+    const writing = boundary.writeLateOutcome();
+    if (writing !== undefined) await writing;
     const result = await commit();
     if (isKnexTransaction(transaction)) await transaction.executionPromise;
     boundary.end(true);

@@ -13,6 +13,8 @@ export interface Statement<R = NoColumns> {
   readonly isCounted?: boolean;
   /** Whether to leave the statement out of the ORM's query log, unless it fails. */
   readonly isHidden?: boolean;
+  /** Whether COMMIT may follow this prepared statement in its round trip, if its SQL allows that (`allowCommitIf`). */
+  readonly commits?: boolean;
   /** Wraps the synchronous call that hands a prepared statement to the `pg` client. Never used in a transaction. */
   readonly aroundAutocommit?: <T>(send: () => T) => T;
 }

@@ -82,10 +82,11 @@ export class AttemptWriter {
     return attempts.map(attempt => attemptStatus(attempt, statusOf(attempt)));
   }
 
-  settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+  /** @param commits whether the transaction of a single settlement may commit in its round trip */
+  settle(settlements: readonly Settlement[], commits = false): Promise<SettleAnswer[]> {
     const { held, afterCommit } = this.#deps;
     if (afterCommit === undefined || settlements.length === 1) {
-      return this.#settle(settlements);
+      return this.#settle(settlements, commits);
     }
 
     // If a shared transaction is rolled back, its attempts still succeed alone, and need their `keep` and limit keys.
@@ -94,9 +95,9 @@ export class AttemptWriter {
     return this.#settle(settlements).finally(restore);
   }
 
-  async #settle(settlements: readonly Settlement[]): Promise<SettleAnswer[]> {
+  async #settle(settlements: readonly Settlement[], commits = false): Promise<SettleAnswer[]> {
     try {
-      const settled = await this.#settleSuccesses(settlements);
+      const settled = await this.#settleSuccesses(settlements, commits);
       if (settled.length < settlements.length) {
         return await this.#settleRest(settlements, settled);
       }
@@ -127,15 +128,16 @@ export class AttemptWriter {
    *
    * @returns the tokens of the settled attempts
    */
-  async #settleSuccesses(settlements: readonly Settlement[]): Promise<readonly string[]> {
+  async #settleSuccesses(settlements: readonly Settlement[], commits: boolean): Promise<readonly string[]> {
     let settled: readonly string[] = [];
     for (const attempts of this.#deps.held.successesAmong(settlements)) {
       const now = this.#deps.clock.now();
       const { tokens, parents, dedupeHashes } = await this.#deps.dialect.settleSuccesses(
         this.#deps.session,
-        attempts,
+        commits ? { ...attempts, commits } : attempts,
         now,
       );
+      // The transaction may have committed, so these calls only record work for afterwards.
       settled = settled.concat(tokens);
       if (dedupeHashes.length > 0) {
         await this.#continuations.afterRelease(dedupeHashes);

@@ -27,18 +27,15 @@ const { NESTED, NEVER, NOT_SUPPORTED, REQUIRES_NEW } = TransactionPropagation;
 
 /** The drivers of the ORMs that were passed to `new Jobs()`. */
 const observed = new WeakSet<object>();
-/** The options with which the library opens its own transactions. */
-const ownOptions = new WeakSet<TransactionOptions>();
 
 export function observeNestedTransactions(em: EntityManager): void {
   observed.add(em.getDriver());
   interceptOrm({ transactional: aroundTransactional, newContext: joinIfLeaving, flush: followFlush });
 }
 
-/** In the testing kit, the library's transaction is a savepoint. It takes no turn, because a handler can be abandoned. */
-export function asOwnTransaction<Options extends object>(options: Options): Options {
-  ownOptions.add(options);
-  return options;
+/** The options of the library's own transactions. In the testing kit, that is a savepoint, which takes no turn. */
+export interface OwnTransactionOptions extends TransactionOptions {
+  readonly onOwnCall: (call: TransactionCall) => void;
 }
 
 function aroundTransactional(
@@ -47,7 +44,9 @@ function aroundTransactional(
   options: TransactionOptions,
   handle: Handle,
 ): Promise<unknown> {
-  if (ownOptions.has(options) || !observed.has(call.em.getDriver())) {
+  const { onOwnCall } = options as Partial<OwnTransactionOptions>;
+  onOwnCall?.(call);
+  if (onOwnCall !== undefined || !observed.has(call.em.getDriver())) {
     return handle(callback, options);
   }
 

@@ -1,24 +1,30 @@
-import { TransactionContext, type EntityManager, type EventSubscriber, type TransactionOptions } from '@mikro-orm/core';
+import { TransactionContext, type EntityManager, type TransactionOptions } from '@mikro-orm/core';
 import { TransactionControlError } from '../../core/basics/errors.ts';
 import type { Logger } from '../../core/basics/logger.ts';
+import type { PlainOutcome } from '../../core/contracts/executor-contract.ts';
+import type { WriteLock } from '../connection/sessions.ts';
 import { canCancel, makeCancellable } from '../patches/cancellable-statements.ts';
 import { forgetDeleted, reloadRawValues, unschedule, withoutReferencesTo } from '../patches/entity-state.ts';
 import { sqlDialectOf } from '../sql/sql-dialect-of.ts';
 import { deletedBy, entitiesOf } from './state/entity-graph.ts';
-import { trackedCalls, writePendingMessages } from './state/pending-calls.ts';
+import { ownSubscriber, type OwnSubscriber } from './state/own-subscribers.ts';
+import { writePendingMessages } from './state/pending-calls.ts';
 import { recordOf, type DriverTransaction } from './state/transaction-record.ts';
 import { followRemovals, removalsCommitted } from '../handlers/inherited-removals.ts';
 import { addedDuringFlush, changedIn } from '../handlers/pending-changes.ts';
 import { guardedTransaction, type TransactionKind } from './transaction-boundary.ts';
 
-/** What differs between an executor and the testing kit, whose savepoints need no options and no lock. */
-interface TransactionParts<Store> {
+/** The testing kit's savepoints need no options and no lock. */
+interface SettledTransaction<Em, T> {
   readonly logger: Logger;
-  readonly storeIn: (transaction: EntityManager) => Store;
   readonly options?: TransactionOptions;
-  readonly lock?: (transaction: EntityManager, signal: AbortSignal) => Promise<void>;
-  /** Called just before the COMMIT, unless that adds jobs, or lets others start. */
-  readonly onQuietCommit?: (() => void) | undefined;
+  readonly lock?: WriteLock | undefined;
+  readonly plain?: PlainOutcome | undefined;
+  /** Cancels the running statement, where the database and the driver can. */
+  readonly signal: AbortSignal;
+  readonly work: (transaction: Em) => Promise<T>;
+  /** Stores the attempt's outcome or a step. @param commits whether COMMIT may follow in the same round trip */
+  readonly write: (transaction: Em, result: T, commits: boolean) => Promise<void>;
 }
 
 const ofJob: TransactionKind = {
@@ -29,23 +35,19 @@ const ofJob: TransactionKind = {
   rollbackError: cause => cause,
 };
 
-export const rawValues: EventSubscriber = { afterFlush: reloadRawValues };
+export const rawValues: OwnSubscriber = { [ownSubscriber]: true, afterFlush: reloadRawValues };
 
 /**
- * Runs `work`, flushes, and stores the attempt's outcome or a step (`settle`), all in one transaction. `em` outlives it,
- * so this also keeps a later flush of `em` from repeating or undoing its writes.
- *
- * @param signal cancels the running statement, where the database and the driver can
+ * Runs `work`, flushes, and stores the attempt's outcome or a step, all in one transaction. `em` outlives it, so this
+ * also keeps a later flush of `em` from repeating or undoing its writes.
  */
-export async function settledTransaction<Em extends EntityManager, Store, T>(
+export async function settledTransaction<Em extends EntityManager, T>(
   em: Em,
-  { logger, storeIn, options, lock, onQuietCommit }: TransactionParts<Store>,
-  work: (em: Em) => Promise<T>,
-  settle: (store: Store, result: T) => Promise<void>,
-  signal: AbortSignal,
+  { logger, options, lock, plain, signal, work, write }: SettledTransaction<Em, T>,
 ): Promise<T> {
   // Kysely rejects every statement that has an abort strategy which its dialect lacks.
-  const isCancellable = sqlDialectOf(em).canCancelStatements && (await canCancel(em));
+  const cancels = sqlDialectOf(em).canCancelStatements && canCancel(em);
+  const isCancellable = typeof cancels === 'boolean' ? cancels : await cancels;
   const cancelOptions: object = isCancellable ? { signal, inflightQueryAbortStrategy: 'cancel query' } : {};
   let transaction!: Em;
 
@@ -54,12 +56,13 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
     options: { ...options, ...cancelOptions },
     logger,
     operation: "a job's transaction",
-    begin: async begun => {
+    isFenced: plain !== undefined,
+    begin: begun => {
       transaction = begun;
       followRemovals(em, transaction);
       transaction.getEventManager().registerSubscriber(rawValues);
-      if (isCancellable) await makeCancellable(transaction);
-      if (lock !== undefined) await lock(transaction, signal);
+      // Only SQLite has the lock, and it can't cancel.
+      return isCancellable ? makeCancellable(transaction) : lock?.(transaction, signal);
     },
     work: () => work(transaction),
     beforeOutcome: async () => {
@@ -73,12 +76,13 @@ export async function settledTransaction<Em extends EntityManager, Store, T>(
       if (changed.length > 0) await flushHookChanges(transaction, changed);
       // A `stage()` that wasn't awaited must still find the job running, or it would take the job's `dedupe` key.
       const record = recordOf(transaction.getTransactionContext<DriverTransaction>()!);
-      await trackedCalls(record.transaction);
-      await writePendingMessages(record);
+      if (record.trackedCalls !== undefined) await record.trackedCalls;
+      const writing = writePendingMessages(record);
+      if (writing !== undefined) await writing;
     },
-    writeOutcome: value => settle(storeIn(transaction), value),
+    writeOutcome: (value, commits) => write(transaction, value, commits),
     onCommit: committing => {
-      if (recordOf(committing).shared.changedJobs.length === 0) onQuietCommit?.();
+      if (recordOf(committing).shared.changedJobs.length === 0) plain?.onQuietCommit?.();
     },
   });
   removalsCommitted(transaction);

@@ -55,13 +55,16 @@ import { ownSubscriber } from './state/own-subscribers.ts';
 const parents = new WeakMap<EntityManager, TransactionRecord>();
 
 /** Called by `new Jobs()`. From then on, this file applies to every transaction of the ORM. */
-export function observeTransactions(em: EntityManager, { mayEndTransaction }: SqlDialect): void {
+export function observeTransactions(em: EntityManager, { mayEndTransaction, hasNotifications }: SqlDialect): void {
   const isMikroOrm7 = ormConnectionOf(em).getKnex === undefined;
+  // `beginWith` would bypass a wrapper that the application has put on `begin()`.
+  const mayPipeline = isMikroOrm7 && hasNotifications && !Object.hasOwn(ormConnectionOf(em), 'begin');
   const commit = mayEndTransaction === undefined ? aroundCommit : aroundMysqlCommit;
 
   wrapConnection(em, {
     // MySQL autocommits after a deadlock. The guard then refuses every statement, COMMIT included, until the rollback.
     ...(mayEndTransaction && { begin: (options, send) => beginGuarded(options, send, mayEndTransaction) }),
+    ...(mayPipeline && { begin: (options, send) => options?.beginWith?.(options, send) ?? send() }),
     commit: (record, send) => afterInnerWork(record, () => (isMikroOrm7 ? commit(record, send) : send())),
     rollback: (record, send) => {
       const rollBack = isMikroOrm7 ? () => aroundRollback(record, send) : send;
@@ -256,7 +259,8 @@ async function beforeCommit(em: EntityManager, record: TransactionRecord): Promi
   // 3. On PostgreSQL, arrange that a NOTIFY of the due jobs follows the COMMIT in the same round trip. It is outside the
   //    transaction, and can't fail it. This precedes step 4, so that a call that begins meanwhile is waited for too.
   for (const changed of shared.changedJobs) {
-    await changed.notifyWithCommit(transaction);
+    const preparing = changed.notifyWithCommit(transaction);
+    if (preparing !== undefined) await preparing;
   }
 
   // 4. Wait for calls such as `jobs.stage()` that weren't awaited, which could otherwise be half committed.

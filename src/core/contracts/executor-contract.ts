@@ -24,15 +24,18 @@ export interface CompleteEnvironment<Em>
     Required<Omit<ExecutorEnvironment<Em>, 'run'> & StepEnvironment<Em>>,
     ResultEnvironment<Em>,
     BatchEnvironment<Em> {
-  /**
-   * @param onQuietCommit called just before the COMMIT, unless that adds jobs, or lets others start. An environment may
-   *   ignore it
-   */
+  /** @param plain an environment may ignore it */
   transactional<T>(
     em: Em,
     work: (em: Em) => Promise<T>,
     settle: (store: Pick<JobStore, 'settle'>, result: T) => Promise<void>,
     cut: AbortSignal,
-    onQuietCommit?: () => void,
+    plain?: PlainOutcome,
   ): Promise<T>;
+}
+
+/** Says that a transaction's outcome is a single settlement, for which it needs nothing else of the store. */
+export interface PlainOutcome {
+  /** Called just before a COMMIT that has its own round trip, unless it adds jobs, or lets others start. */
+  readonly onQuietCommit: (() => void) | undefined;
 }

@@ -108,15 +108,16 @@ export class Application {
   }
 
   /** Uses an ORM with these options for the rest of the test. */
-  async configure(options: OrmOptions): Promise<void> {
+  async configure(options: OrmOptions, beforeJobs = (_: TestOrm) => {}): Promise<void> {
     const orm = await openOrm('postgresql', entities, { ...options, dbName: dbNameOf(this.#admin) });
     this.orm = this.#cleanups.adopt(orm, closeOrm);
+    beforeJobs(orm);
     this.jobs = jobsOn(orm);
   }
 
-  async proxy(): Promise<PostgresProxy> {
+  async proxy(options?: OrmOptions): Promise<PostgresProxy> {
     const proxy = this.#cleanups.adopt(await PostgresProxy.start(), each => each.stop());
-    await this.configure({ port: proxy.port });
+    await this.configure({ ...options, port: proxy.port });
 
     return proxy;
   }

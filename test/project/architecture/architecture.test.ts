@@ -262,7 +262,7 @@ test('only the files that select a dialect ask which database is used', () => {
 test.each([
   [
     'keeps state per transaction',
-    /Weak(Map|Set)<\w*Transaction(Record)?\b/,
+    /(Weak(Map|Set)|Attached)<\w*Transaction(Record)?\b/,
     'transactions/state/transaction-record.ts',
   ],
   [

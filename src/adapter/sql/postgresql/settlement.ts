@@ -6,6 +6,7 @@ import { isParent } from '../dependencies.ts';
 import type { ResultRow, Successes } from '../dialect.ts';
 import { prepared, preparedOnce, sql, type Statement } from '../statement.ts';
 import type { Tables } from '../tables.ts';
+import { allowCommitIf } from './commit-check.ts';
 import { inScope, keyLimit } from './locks.ts';
 
 /** Comma-separated lists. */
@@ -19,12 +20,10 @@ type SettledRow = Record<'tokens' | 'parents' | 'dedupe_hashes', string | null>;
  * Returns one row: the tokens of the settled attempts and of those whose jobs have children, and their `dedupe` keys.
  */
 export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): Statement<SettledRow> {
-  const { keep, results, json } = attempts;
+  const { keep, results, json, commits = false } = attempts;
   if (results !== null) {
-    const locked = lockedByKey(t, results);
-    return prepared(
-      endLocked(t, locked, keep, sql`${now}`, sql`${storeResultRef}${storeJson(json && sql`${jsonOf(json)}`)}`, true),
-    );
+    const also = sql`${storeResultRef}${storeJson(json && sql`${jsonOf(json)}`)}`;
+    return { ...prepared(endLocked(t, lockedByKey(t, results), attempts, sql`${now}`, also, true)), commits };
   }
 
   const values = {
@@ -33,9 +32,10 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
     json: json && jsonOf(json),
     now,
   };
-  return preparedOnce(t, `settleSuccesses ${keep} ${json !== null}`, values, given =>
-    endLocked(t, lockedByRowId(t, given, keep), keep, given.now, storeJson(json && given.json)),
+  const statement = preparedOnce(t, `settleSuccesses ${keep} ${json !== null} ${commits}`, values, given =>
+    endLocked(t, lockedByRowId(t, given, keep), attempts, given.now, storeJson(json && given.json)),
   );
+  return { ...statement, commits };
 }
 
 /**
@@ -45,11 +45,12 @@ export function settleSuccesses(t: Tables, attempts: Successes, now: Micros): St
 function endLocked(
   t: Tables,
   locked: Statement,
-  keep: Keep,
+  { keep, commits }: Successes,
   now: Statement,
   also: Statement,
   hasLog = false,
 ): Statement<SettledRow> {
+  const allowCommit = commits ? sql`, ${allowCommitIf(sql`count(*) = 1`)} as commits` : sql``;
   if (keep === 'nothing') {
     // A job with `keep: 'nothing'` can't have children.
     return sql<SettledRow>`
@@ -57,14 +58,15 @@ function endLocked(
         delete from ${t.job} j where j.ctid = any(array(select row_id from (${locked}) locked))
         returning j.attempt_token as token, j.dedupe_hash
       )
-      select string_agg(token, ',') as tokens, null as parents, string_agg(dedupe_hash, ',') as dedupe_hashes from ended
+      select string_agg(token, ',') as tokens, null as parents, string_agg(dedupe_hash, ',') as dedupe_hashes${allowCommit}
+      from ended
     `;
   }
 
   const log = hasLog ? sql`, new_log` : sql``;
   const tokens = sql`
     select string_agg(token, ',') as tokens, string_agg(dedupe_hash, ',') as dedupe_hashes,
-           string_agg(token, ',') filter (where ${isParent(t, { scopeHash: 'ended.scope_hash', id: 'ended.id' })}) as parents
+           string_agg(token, ',') filter (where ${isParent(t, { scopeHash: 'ended.scope_hash', id: 'ended.id' })}) as parents${allowCommit}
     from ended
   `;
   const ended = sql`

@@ -6,7 +6,7 @@ import {
   type EventType,
 } from '@mikro-orm/core';
 
-/** Marks the library's subscribers that listen to a flush's changes. Registered, for the CommonJS copy. */
+/** Marks the library's subscribers that listen to a flush or precede a commit. Registered, for the CommonJS copy. */
 export const ownSubscriber = Symbol.for('mikro-orm-jobs.ownSubscriber');
 
 export type OwnSubscriber = EventSubscriber & { readonly [ownSubscriber]: true };

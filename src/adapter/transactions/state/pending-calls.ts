@@ -108,7 +108,7 @@ export async function throwUnhandled(transaction: DriverTransaction): Promise<vo
 /** A promise that records whether a handler was attached. Subclasses Promise so that `await` calls `then`. */
 class TrackedPromise<T> extends Promise<T> {
   #isHandled = false;
-  #trackChained: (next: TrackedPromise<unknown>) => void = () => {};
+  #madeIn: TransactionRecord | undefined;
 
   get isHandled(): boolean {
     return this.#isHandled;
@@ -120,14 +120,14 @@ class TrackedPromise<T> extends Promise<T> {
   ): Promise<A | B> {
     this.#isHandled = true;
     const next = super.then(onFulfilled, onRejected) as TrackedPromise<A | B>;
-    this.#trackChained(next);
+    if (this.#madeIn !== undefined) void next.recordRejection(this.#madeIn);
 
     return next;
   }
 
   /** Records a rejection of this promise, or of one chained to it. Resolves when this one settles. */
   recordRejection(madeIn: TransactionRecord): Promise<unknown> {
-    this.#trackChained = next => void next.recordRejection(madeIn);
+    this.#madeIn = madeIn;
 
     return super.then(null, error => {
       // Too late to prevent the commit, so let Node report the unhandled rejection.

@@ -1,3 +1,4 @@
+import { Attached } from '../../../core/basics/short-lived.ts';
 import type { UnitOfWork } from '@mikro-orm/core';
 import type { KnexTransaction } from '../../drivers/knex.ts';
 import type { KyselyTransaction } from '../../drivers/kysely.ts';
@@ -10,16 +11,10 @@ export type DriverTransaction = Partial<KyselyMembers & KnexMembers>;
 type KyselyMembers = Pick<KyselyTransaction, 'isCommitted' | 'isRolledBack' | 'savepointName' | 'getExecutor'>;
 type KnexMembers = Pick<KnexTransaction, 'isCompleted' | 'parentTransaction' | 'client' | 'on'>;
 
-const records = new WeakMap<DriverTransaction, TransactionRecord>();
+const records = new Attached<DriverTransaction, TransactionRecord>();
 
 export function recordOf(transaction: DriverTransaction): TransactionRecord {
-  let record = records.get(transaction);
-  if (record === undefined) {
-    record = new TransactionRecord(transaction);
-    records.set(transaction, record);
-  }
-
-  return record;
+  return records.get(transaction) ?? records.set(transaction, new TransactionRecord(transaction));
 }
 
 /**
@@ -56,6 +51,8 @@ export class TransactionRecord {
   mysqlGuard: MysqlTransactionGuard | undefined;
   /** Set if the library opened it for a job, step or unit of work. */
   ownBoundary: Boundary | undefined;
+  /** Set if it shares round trips. */
+  pipeline: Pipeline | undefined;
   #shared: SharedState | undefined;
 
   constructor(transaction: DriverTransaction) {
@@ -123,6 +120,18 @@ class SharedState {
   readonly changedJobs: ChangedJobs[] = [];
 }
 
+/** The connection of a transaction that shares round trips. See `connection/pipelined-connection.ts`. */
+export interface Pipeline {
+  /** While it returns true, an insert or update without `returning` is answered at once, and sent with the next statement. */
+  isLateWrite: (() => boolean) | undefined;
+  /** The driver's error, if such a write has failed. The transaction can't commit then. */
+  readonly lateWriteError: Error | undefined;
+  /** COMMIT has succeeded in the round trip of the outcome. */
+  readonly hasCommitted: boolean;
+  /** The connection was lost before the server had answered BEGIN. */
+  readonly wasDead: boolean;
+}
+
 /** One branch's use of the connection's stack of savepoints. See `savepoint-turns.ts`. */
 export interface Turn {
   readonly root: TransactionRecord;
@@ -147,6 +156,8 @@ export interface Boundary {
   /** The driver is sending the COMMIT, or has sent it. */
   isCommitting: boolean;
   readonly ending: 'committed' | 'rolledBack' | undefined;
+  /** Call when nothing else can prevent the COMMIT. Writes the outcome, if that was left until now, and may commit. */
+  writeLateOutcome(): Promise<void> | undefined;
   end(isCommitted: boolean): void;
   /** Makes the transaction fail with this error, even if it is caught. @returns the error */
   refuse(error: Error): Error;
