@@ -12,8 +12,6 @@ export interface MergeStatements {
   /**
    * Runs `work` as a merge's own transaction. Once `lockAwaiting` has returned jobs of a key, no other merge of that key
    * proceeds. Each wait for a lock is limited to `waitMs`, or to the database's shortest timeout.
-   *
-   * @throws keysBusy with `skipsBusy`, instead of waiting for another merge
    */
   exclusively<T>(run: Run, keys: MergedKeys, work: (run: Run) => Promise<T>): Promise<T>;
   /** Locks the mergeable awaiting jobs of these keys, and reads them for `toMergedRow` and `SqlDialect.writeJobs`. */
@@ -28,10 +26,7 @@ interface MergedKeys {
   readonly tables: Tables;
   readonly hashes: readonly string[];
   readonly waitMs: number;
-  readonly skipsBusy: boolean;
 }
-
-export const keysBusy = new Error('another transaction has locked one of the keys');
 
 interface JobRevision {
   readonly scope_hash: string;

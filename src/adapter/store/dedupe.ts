@@ -16,7 +16,7 @@ import {
   isRowRejected,
   isUniqueViolation,
 } from '../sql/database-errors.ts';
-import { awaitedKeys, holdersOfKeys, keysBusy, raiseJob, unmergedKeys, type MergedJobRow } from '../sql/dedupe.ts';
+import { awaitedKeys, holdersOfKeys, raiseJob, unmergedKeys, type MergedJobRow } from '../sql/dedupe.ts';
 import type { SqlDialect } from '../sql/dialect.ts';
 import { patchBatch } from '../sql/job-patch.ts';
 import { numberOrNull, rowKey, type JobKeyRow, type RowKey } from '../sql/job-row.ts';
@@ -61,10 +61,12 @@ export class Merges {
       for (const slice of slicesOf(released, pageSize)) {
         hashes.push(...(await this.#readHashes(awaitedKeys(this.#deps.session.tables, slice))));
       }
-      const { session, mergeQueue } = this.#deps;
-      await (mergeQueue === undefined || session.isTransaction || hashes.length === 0
-        ? this.#mergeOrLog(hashes)
-        : mergeQueue.run(session.tables, hashes, (some, busy) => this.#mergeOrLog(some, busy)));
+      const { session, sharedMerges } = this.#deps;
+      const merge = async () =>
+        this.#logFirst(await this.#mergeAll(hashes, maxFailuresAfterCommit).catch((error: unknown) => [error]));
+      // Nobody must wait for a commit's other keys. If a hook may select a tenant, a merge covers only its own commit.
+      const isShared = new Set(hashes).size === 1 && !session.isTransaction && (await sharedMerges?.isAllowed());
+      await (isShared ? sharedMerges!.run(hashes[0]! + session.tables.job.sql, merge) : merge());
     } catch (error) {
       this.#logFirst([error]);
     }
@@ -83,16 +85,10 @@ export class Merges {
     };
   }
 
-  async #mergeOrLog(hashes: readonly string[], busy?: string[]): Promise<void> {
-    this.#logFirst(await this.#mergeAll(hashes, maxFailuresAfterCommit, busy).catch((error: unknown) => [error]));
-  }
-
-  /** A lock timeout is routine: the key's next merge or the sweep makes up for it. */
   #logFirst(errors: readonly unknown[]): void {
-    const error = errors.find(each => !isLockTimeout(each));
-    if (error !== undefined) {
+    if (errors.length > 0) {
       this.#deps.logger.warn(
-        { event: 'merge_failed', error },
+        { event: 'merge_failed', error: errors[0] },
         'could not merge the jobs of a dedupe key; the next maintenance run will merge them',
       );
     }
@@ -105,18 +101,16 @@ export class Merges {
   /**
    * The keys are sorted, so that concurrent merges lock them in the same order.
    *
-   * @param busy collects the keys that another merge may have locked. Without it, this waits for them.
    * @returns the errors of single keys, which don't keep the others from being merged until there are `maxFailures`
    */
-  async #mergeAll(hashes: readonly string[], maxFailures: number, busy?: string[]): Promise<unknown[]> {
+  async #mergeAll(hashes: readonly string[], maxFailures: number): Promise<unknown[]> {
     const errors: unknown[] = [];
 
     for (const [index, slice] of [...slicesOf([...new Set(hashes)].sort(), keysPerMerge)].entries()) {
       // SQLite's statements don't yield to the event loop.
       if (index > 0) await nextTurn();
-      const error = await this.#tryMerge(slice, waitMs, busy !== undefined);
-      if (error === keysBusy) busy!.push(...slice);
-      if (error === null || error === keysBusy) {
+      const error = await this.#tryMerge(slice, waitMs);
+      if (error === null) {
         continue;
       }
 
@@ -134,9 +128,9 @@ export class Merges {
   }
 
   /** @returns null, or an error that may be due to one of the keys */
-  async #tryMerge(hashes: readonly string[], waitMs: number, skipsBusy = false): Promise<unknown> {
+  async #tryMerge(hashes: readonly string[], waitMs: number): Promise<unknown> {
     try {
-      await this.#merge(hashes, waitMs, skipsBusy);
+      await this.#merge(hashes, waitMs);
       return null;
     } catch (error) {
       if (!mayBeDueToKey(error) || this.#deps.session.isTransaction) {
@@ -146,14 +140,14 @@ export class Merges {
     }
   }
 
-  async #merge(hashes: readonly string[], waitMs: number, skipsBusy: boolean): Promise<void> {
+  async #merge(hashes: readonly string[], waitMs: number): Promise<void> {
     const { session, dialect, clock, hints, emitResolved } = this.#deps;
     const { tables } = session;
     const deletedMembers: RowKey[] = [];
     const merge = (run: Run) => mergeKeys({ run, tables, dialect, deletedMembers }, hashes, () => clock.now());
     // The open transaction of a test (`drain({ em })`) would keep the key locks and the timeout until it ends.
     const merges = await withIdleTimeout(session, dialect, run =>
-      session.isTransaction ? merge(run) : dialect.merge.exclusively(run, { tables, hashes, waitMs, skipsBusy }, merge),
+      session.isTransaction ? merge(run) : dialect.merge.exclusively(run, { tables, hashes, waitMs }, merge),
     );
 
     emitResolved?.(merges.flatMap(resolvedBy));
@@ -175,7 +169,7 @@ export class Merges {
 /** A missing privilege counts too, because only a key with duplicates needs `delete`. */
 function mayBeDueToKey(error: unknown): boolean {
   const kinds = [isLockTimeout, isRowRejected, isDataException, isPermissionDenied];
-  return error === keysBusy || error instanceof UpdateRefusedError || kinds.some(isKind => isKind(error));
+  return error instanceof UpdateRefusedError || kinds.some(isKind => isKind(error));
 }
 
 /** How often a key is decided. A holder that has changed has almost always started, so the second round succeeds. */

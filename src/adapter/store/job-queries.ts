@@ -62,7 +62,6 @@ import type { StoreDeps } from './store-deps.ts';
 /** The job store's queries: lookups by key, lists, searches and counts, plus the audit log and statistics. */
 export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQueries {
   readonly #session: Session;
-  readonly #mergeQueue: StoreDeps['mergeQueue'];
   readonly #byteLength: StoreDeps['dialect']['byteLength'];
   readonly #childrenOf: StoreDeps['dialect']['childrenOf'];
   readonly #searching: Session;
@@ -71,7 +70,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
   readonly #statistics: StoredStatistics;
   readonly #statements: SearchStatements;
 
-  constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'mergeQueue' | 'searching' | 'bulkSearching'>) {
+  constructor(deps: AuditDeps & Pick<StoreDeps, 'clock' | 'searching' | 'bulkSearching'>) {
     const { searching = deps.session, bulkSearching = deps.session } = deps;
     super({ ...deps, session: searching });
     this.#searching = searching;
@@ -82,8 +81,6 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
     this.#byteLength = byteLength;
     this.#childrenOf = childrenOf;
     this.#session = deps.session;
-    // An open transaction may hold the lock or the connection that a merge waits for.
-    this.#mergeQueue = deps.session.isTransaction ? undefined : deps.mergeQueue;
     this.#statements = search;
   }
 
@@ -96,14 +93,7 @@ export class MikroOrmJobQueries extends MikroOrmLaneQueries implements JobQuerie
 
   async listByKey(key: DedupeKey): Promise<JobSnapshot[]> {
     const { read, tables } = this.#session;
-    const hash = dedupeHash(key);
-    await this.#mergeQueue?.ended(hash);
-
-    return (await read(listByKey(tables, hash))).map(toSnapshot);
-  }
-
-  async awaitMerges(): Promise<void> {
-    await this.#mergeQueue?.ended();
+    return (await read(listByKey(tables, dedupeHash(key)))).map(toSnapshot);
   }
 
   async results(scope: string, ids: readonly string[]): Promise<StoredResult[]> {

@@ -11,7 +11,7 @@ import { hashedKey, type RowKey } from '../sql/job-row.ts';
 import type { Session } from '../sql/session.ts';
 import type { Run } from '../sql/statement.ts';
 import type { HeldAttempts } from './held-attempts.ts';
-import type { MergeQueue } from './merge-queue.ts';
+import type { SharedMerges } from './shared-merges.ts';
 
 /**
  * What the code that changes job states (cancel, retry, storing an outcome) needs. `session` runs its SQL on pooled
@@ -24,7 +24,7 @@ export interface TransitionDeps {
   readonly hints: Hints;
   readonly logger: Logger;
   /** Absent on SQLite, whose transactions wait for each other anyway. */
-  readonly mergeQueue?: MergeQueue | undefined;
+  readonly sharedMerges?: SharedMerges | undefined;
   /** Called with new jobs after their commit, before any executor of this process is notified. */
   readonly emitStaged?: ((jobs: readonly JobSnapshot[]) => void) | undefined;
   /** Called with jobs that no longer wait for their parents, after the commit. */

@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
 import { IsolationLevel } from '@mikro-orm/core';
-import { isTransient } from '../../../src/adapter/sql/database-errors.ts';
+import { isLockTimeout, isTransient } from '../../../src/adapter/sql/database-errors.ts';
 import { PermanentError, SnoozeError } from '../../../src/core/basics/handler-errors.ts';
 import { defineJob } from '../../../src/core/job/define-job.ts';
+import { sweepMerges } from '../../../src/executor/maintenance/sweeps.ts';
 import { turns } from '../../executor/support/latch.ts';
 import { World } from '../../executor/support/world.ts';
 import { forEachConcurrentDriver } from '../../support/concurrent-drivers.ts';
@@ -80,9 +81,12 @@ async function changeAtRandom(driver: Driver, isolationLevel: IsolationLevel, se
     for (const key of keys) {
       await Promise.all(Array.from({ length: 3 }, () => change(key).then(() => change(key))));
     }
-    await until(
-      async () => (await execute('select 1 from durable_job where finished_at is null limit 1')).length === 0,
-    );
+    // On an overloaded machine, a merge may time out. Any other job that stays awaiting is stranded.
+    const hasTimedOut = () => worlds.some(({ log }) => log.of('merge_failed').length > 0);
+    await until(async () => {
+      if (hasTimedOut()) await sweepMerges(first.jobs.store);
+      return (await execute('select 1 from durable_job where finished_at is null limit 1')).length === 0;
+    });
 
     for (const key of keys) {
       expect([key, seen.get(key) ?? 0]).toEqual([key, await changesOf(key)]);
@@ -90,7 +94,7 @@ async function changeAtRandom(driver: Driver, isolationLevel: IsolationLevel, se
     expect(overlaps).toEqual([]);
     const logged = worlds.flatMap(({ log }) => log.entries);
     expect(logged.filter(({ event }) => event === 'attempt_lost')).toEqual([]);
-    expect(logged.filter(({ event }) => event === 'merge_failed')).toEqual([]);
+    expect(logged.filter(({ event, error }) => event === 'merge_failed' && !isLockTimeout(error))).toEqual([]);
   } finally {
     await Promise.all(executors.map(executor => executor.stop()));
     await first.close();

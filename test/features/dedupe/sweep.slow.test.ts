@@ -161,7 +161,6 @@ forEachConcurrentDriver(driver => {
     await em.execute('select id, payload from durable_job for update');
 
     await q.jobs.submit(jobs.map(again));
-    await q.jobs.store.awaitMerges?.();
     await em.commit();
 
     expect(await countsOf(q)).toMatchObject({ queued: 0 });

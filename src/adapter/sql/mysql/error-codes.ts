@@ -20,7 +20,6 @@ const equivalents: Readonly<Record<number, string>> = {
   1836: '25006',
   1969: '57014', // MariaDB: `max_statement_time`
   3024: '57014', // MySQL: `max_execution_time`
-  3572: '55P03', // MySQL: `nowait`
   3819: '23514',
 };
 

@@ -1,15 +1,7 @@
 import { slicesOf } from '../../../core/basics/slices.ts';
 import { compareTexts } from '../../../core/basics/text.ts';
 import { oneOf } from '../conditions.ts';
-import { isLockTimeout } from '../database-errors.ts';
-import {
-  awaitingOfKeys,
-  isAwaitingKey,
-  keysBusy,
-  mergedColumns,
-  type MergedJobRow,
-  type MergeStatements,
-} from '../dedupe.ts';
+import { awaitingOfKeys, isAwaitingKey, mergedColumns, type MergedJobRow, type MergeStatements } from '../dedupe.ts';
 import { asIsParent, isParent } from '../dependencies.ts';
 import type { DeletedRow, JobsRead, Prunable, RecurringAdvance, WrittenRow } from '../dialect.ts';
 import { upsertAttempts, type PatchBatch, type RecordRow } from '../job-patch.ts';
@@ -183,15 +175,12 @@ const jobsPerLock = 500;
  */
 export const mysqlMerge: MergeStatements = {
   // A write can wait too, for the unique key of a job that an application has staged. Its timeout counts whole seconds.
-  exclusively: async (run, { waitMs, skipsBusy }, work) => {
-    const lock = (read: Statement) =>
-      skipsBusy
-        ? run(sql`${read} nowait`).catch((error: Error) => Promise.reject(isLockTimeout(error) ? keysBusy : error))
-        : lockWithin(run, waitMs, read);
-
+  exclusively: async (run, { waitMs }, work) => {
     await run(sql`set @durable_job_lock_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1`);
     try {
-      return await work(runnerOf(each => (/for update\s*$/.test(each.sql) ? lock(each) : run(each))));
+      return await work(
+        runnerOf(each => (/for update\s*$/.test(each.sql) ? lockWithin(run, waitMs, each) : run(each))),
+      );
     } finally {
       await run(sql`set innodb_lock_wait_timeout = @durable_job_lock_wait`);
     }

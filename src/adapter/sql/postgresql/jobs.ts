@@ -1,4 +1,4 @@
-import { awaitingOfKeys, keysBusy, mergedColumns, type MergeStatements } from '../dedupe.ts';
+import { awaitingOfKeys, mergedColumns, type MergeStatements } from '../dedupe.ts';
 import { asIsParent, isParent } from '../dependencies.ts';
 import type { JobsRead, Prunable, RecurringAdvance, SqlDialect, WrittenRow } from '../dialect.ts';
 import { deleteAttempts, upsertAttempts, type PatchBatch, type RecordRow } from '../job-patch.ts';
@@ -242,14 +242,12 @@ export async function writeJobs(run: Run, t: Tables, batch: PatchBatch, isFreque
 export const postgresqlMerge: MergeStatements = {
   // Row locks alone would deadlock, because concurrent merges of a key see different jobs. The advisory locks end with
   // the transaction, so they work through a pooler, and are taken in the order of `hashes`.
-  exclusively: async (run, { hashes, waitMs, skipsBusy }, work) => {
-    const lock = skipsBusy ? sql`pg_try_advisory_xact_lock` : sql`pg_advisory_xact_lock`;
-    const keys = await run(sql<{ locked: string }>`
+  exclusively: async (run, { hashes, waitMs }, work) => {
+    await run(sql`
       select set_config('lock_timeout', ${`${waitMs}ms`}, true),
-             ${lock}(('x' || left(hash, 16))::bit(64)::bigint)::text as locked
+             pg_advisory_xact_lock(('x' || left(hash, 16))::bit(64)::bigint)::text
       from unnest(string_to_array(${hashes.join()}, ',')) as hash
     `);
-    if (keys.some(({ locked }) => locked === 'false')) throw keysBusy;
     return work(run);
   },
 
