@@ -43,6 +43,9 @@ export default async function runFile(globalConfig, config, environment, runtime
     leaveTestCode() {},
   };
 
+  // The definitions with `from` register themselves by name, and other files use the same names without it.
+  globalThis[Symbol.for('mikro-orm-jobs.convertingDefinitions')]?.clear();
+
   const before = { console, env: { ...process.env } };
   globalThis.console = environment.global.console;
   Object.assign(process.env, environment.global.process.env);
