@@ -32,6 +32,6 @@ function logsQueries(em: EntityManager): boolean {
   return (
     Reflect.get(logger, 'logQuery') !== Reflect.get(DefaultLogger.prototype, 'logQuery') ||
     logger.isEnabled('query', em.getLoggerContext({ disableContextResolution: true })) ||
-    em.config.get('slowQueryThreshold') != null
+    (em.config.getAll() as { slowQueryThreshold?: number }).slowQueryThreshold != null
   );
 }
