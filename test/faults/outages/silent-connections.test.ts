@@ -38,7 +38,7 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
   }
 
   /** Starts a job, and returns once its handler has been called. */
-  async function runJob(handle: (em: Em) => Promise<unknown>): Promise<{ outcome: Promise<unknown> }> {
+  async function runJob(handle: (em: Em) => Promise<unknown>) {
     let outcome: Promise<unknown> | undefined;
     const handler = db.jobs.handler(work, async ({ em }) => void (await (outcome = handle(em))));
     await db.jobs.submit(work.create(null));
@@ -46,7 +46,7 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
     await executor.start();
     await until(() => outcome !== undefined);
 
-    return { outcome: outcome! };
+    return { outcome: outcome!, executor };
   }
 
   test('submit() on a lost connection rejects after a minute, and the next one gets a new connection', async () => {
@@ -244,13 +244,14 @@ describe.each(drivers.filter(driver => driver !== 'sqlite'))('on %s', driver => 
     await db.open({ replicas: [{ port: replica.port }] });
     await db.orm.em.getConnection('read').execute('select 1');
     replica.forget();
-    const { outcome } = await runJob(em => em.getConnection('read').execute('select 1'));
+    const { outcome, executor } = await runJob(em => em.getConnection('read').execute('select 1'));
 
     await db.pass(200);
     expect([await isPending(outcome), db.logged, replica.asked]).toEqual([true, ['database_silent no_verdict'], 1]);
 
     const closed = db.orm.close();
-    await until(() => db.log.entries.some(({ event }) => event === 'attempt_recovered'));
+    // The stop's last statements take real time, in which the 40 seconds could pass before the pool begins to close.
+    await executor.stop();
     expect(String(await db.passUntil(outcome, 40))).toMatch(closedMessage);
     await closed;
     await replica.stop();
