@@ -193,7 +193,7 @@ test('a callback that throws before its first statement sends neither BEGIN nor 
 });
 
 test('a connection that is cut during the first statement counts a failure of the message', async () => {
-  const proxy = await app.proxy();
+  const proxy = await warmedUp('a message');
   const unlock = await app.lock('lock table account');
 
   const delivery = app.consume(({ em }) => deposit(em));

@@ -9,6 +9,8 @@ const causes = {
   down: /Connection terminated|Connection lost|ECONNRESET|EPIPE|database is locked/,
   'read-only': /read-only/,
 };
+/** A transaction's first statement goes with its BEGIN, so each connection of the pool may have one to cancel. */
+const cancelConnectionsIn = (outage: Outage) => (outage === 'silent' ? 10 : 0);
 
 export const faults: Fault[] = [
   ...(['down', 'silent'] as const).map(outage => ({
@@ -18,11 +20,13 @@ export const faults: Fault[] = [
   ...(['down', 'silent', 'read-only'] as const).map(outage => ({
     name: `database ${outage} for many leases`,
     mayInterrupt: true,
+    cancelConnections: cancelConnectionsIn(outage),
     run: (cell: Cell) => long(cell, outage),
   })),
   ...(['down', 'silent'] as const).map(outage => ({
     name: `database ${outage} during a stop`,
     mayInterrupt: true,
+    cancelConnections: cancelConnectionsIn(outage),
     run: (cell: Cell) => stopDuring(cell, outage),
   })),
   {
