@@ -1,4 +1,5 @@
 import { runDetached } from '../../core/loops/async-context.ts';
+import { nextTurn } from '../../core/loops/waiting.ts';
 
 interface Turn {
   /** A merge that has started may have read its jobs, so it doesn't cover a later commit. */
@@ -17,7 +18,13 @@ export class SharedMerges {
   }
 
   /** Resolves after a merge that has started since this call. `merge` must not reject. */
-  run(key: string, merge: () => Promise<void>): Promise<void> {
+  async run(key: string, merge: () => Promise<void>): Promise<void> {
+    await this.#join(key, merge);
+    // The next merge must get its connection before the caller can close the pool, which would never answer its request.
+    if (this.#turns.has(key)) await nextTurn();
+  }
+
+  #join(key: string, merge: () => Promise<void>): Promise<void> {
     const last = this.#turns.get(key);
     if (last?.isStarted === false) return last.ended;
 
