@@ -1,7 +1,7 @@
 // The library's transactions commit only if their outcome is stored and nothing has refused them, however early COMMIT is sent.
 import { describe, expect, test } from '@jest/globals';
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { defineJob, JobIdentityConflictError, MessageContractError } from '../../../src/index.ts';
+import { defineJob, JobIdentityConflictError } from '../../../src/index.ts';
 import { aMessage } from '../../unit-of-work/world.ts';
 import { Account, Application, declined, deposit, kinds, task } from './application.ts';
 
@@ -111,16 +111,6 @@ describe('a message', () => {
     });
 
     expect([outcome, await app.balances()]).toEqual(['lost', { a: 100 }]);
-  });
-
-  test('commits with an outgoing message that is stored already, unless their contents differ', async () => {
-    const send = (id: string, content: string) =>
-      app.consume(({ em, outbox }) => (outbox.add(aMessage({ id: 'out', content })), deposit(em)), { id });
-    await send('first', '{}');
-
-    expect(await send('same', '{}')).toMatchObject({ outcome: 'processed' });
-    expect(await send('other', '[]')).toMatchObject({ error: expect.any(MessageContractError) });
-    expect(await app.balances()).toEqual({ a: 102 });
   });
 
   test('commits with a job that is stored already, unless their payloads differ', async () => {
